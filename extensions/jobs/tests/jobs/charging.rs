@@ -24,7 +24,7 @@ async fn mail(_job: Job, node: &Node) -> Result<(), String> {
 #[test]
 fn an_idle_worker_that_fails_fast_does_not_get_every_retry() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker_of("healthy", Worker::of(QUEUE).job(work).job(mail)).await?;
         cluster.add(1, Sleep(DAY)).await?;
         cluster.log.until(1).await;
@@ -40,6 +40,7 @@ fn an_idle_worker_that_fails_fast_does_not_get_every_retry() {
 /// The second job's timeout runs out on the dispatcher before the lease does.
 // promise: job.late: An attempt whose worker was cut off continues and counts, unless another attempt has begun.
 #[test]
+#[ignore = "second tier"]
 fn a_worker_that_returns_after_its_lease_keeps_its_successes_and_its_running_jobs() {
     for has_failover in [false, true] {
         simulate(async |world| {
@@ -64,6 +65,7 @@ fn a_worker_that_returns_after_its_lease_keeps_its_successes_and_its_running_job
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_returning_worker_does_not_exceed_the_limit() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).limit(1)).await?;
@@ -92,6 +94,7 @@ async fn poison(_job: Job, node: &Node) {
 /// See sidekiq/sidekiq#4069.
 // promise: job.suspect: Of the jobs that run on a node which one of them keeps killing, only that one is charged.
 #[test]
+#[ignore = "second tier"]
 fn a_job_that_kills_its_node_dies_alone_even_beside_another_queue() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -128,7 +131,7 @@ fn a_job_that_kills_its_node_dies_alone_even_beside_another_queue() {
 #[test]
 fn the_jobs_of_a_node_that_has_crashed_once_restart_together() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let worker = cluster.worker("w", 8).await?;
         for label in 0..8 {
             cluster.add(label, Sleep(DAY)).await?;
@@ -154,7 +157,7 @@ async fn needs_its_node(_job: Job, node: &Node) -> Result<(), String> {
 #[test]
 fn an_error_during_a_shutdown_is_no_failure() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let worker = cluster.worker_of("w", Worker::of(QUEUE).job(needs_its_node)).await?;
         let id = cluster.queue().add(needs_its_node, ()).await?;
         cluster.log.until(1).await;
@@ -166,6 +169,7 @@ fn an_error_during_a_shutdown_is_no_failure() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_job_with_a_limit_of_one_failure_stays_dead_after_its_worker_was_lost() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -192,6 +196,7 @@ async fn finishes(job: Job, node: &Node) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_error_of_an_attempt_that_was_given_up_is_no_failure() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

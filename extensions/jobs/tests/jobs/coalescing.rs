@@ -8,6 +8,7 @@ use crate::common::{Cluster, DAY, most_at_once, simulate};
 
 // promise: job.coalesce: Jobs with one `coalesce` key do not overlap unless a worker is lost, and the latest one runs last.
 #[test]
+#[ignore = "second tier"]
 fn the_latest_job_of_a_key_starts_after_the_running_one_even_across_a_failover() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -29,7 +30,7 @@ fn the_latest_job_of_a_key_starts_after_the_running_one_even_across_a_failover()
 #[test]
 fn a_key_holds_up_only_its_own_jobs_and_only_until_the_running_one_is_cancelled() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 2).await?;
         let first = cluster.add(1, Sleep(DAY)).coalesce("key").await?;
         cluster.log.until(1).await;
@@ -47,7 +48,7 @@ fn a_key_holds_up_only_its_own_jobs_and_only_until_the_running_one_is_cancelled(
 #[test]
 fn a_dead_job_is_not_retried_while_another_has_its_key() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 2).await?;
         let dead = cluster.add(1, Fail(1)).coalesce("key").max_failures(1).await?;
         cluster.until_empty().await;

@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const QUEUE: &str = "work";
 pub(crate) const VOTERS: [&str; 3] = ["a@test", "b@test", "c@test"];
+/// For a test that needs no failover. One voter is much cheaper to simulate than three.
+pub(crate) const FEW_VOTERS: &[&str] = if cfg!(starlings_long) { &VOTERS } else { &["a@test"] };
 pub(crate) const DAY: Duration = secs(24 * 60 * 60);
 
 /// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects.
@@ -135,10 +137,14 @@ pub(crate) async fn serve(node: &Node, worker: Worker) -> Fallible {
 
 /// The tables of the three voters. Other nodes get no replica.
 pub(crate) fn tables() -> TablesConfig {
-    TablesConfig::voters(VOTERS).replicas_max(3).stored_in("tables")
+    tables_of(&VOTERS)
 }
 
-/// Three voters that run the queue, and no worker.
+pub(crate) fn tables_of(voters: &[&str]) -> TablesConfig {
+    TablesConfig::voters(voters).replicas_max(voters.len()).stored_in("tables")
+}
+
+/// Voters that run the queue, and no worker.
 pub(crate) struct Cluster {
     pub(crate) world: World,
     pub(crate) log: Log,
@@ -147,20 +153,32 @@ pub(crate) struct Cluster {
     /// For the voters that start from now on.
     pub(crate) missed_heartbeats_max: u32,
     declaration: Queue,
+    voters: &'static [&'static str],
 }
 
 impl Cluster {
+    /// Starts three voters.
     pub(crate) async fn start(world: &World) -> Fallible<Self> {
         Self::with(world, Queue::new(QUEUE)).await
     }
 
     pub(crate) async fn with(world: &World, declaration: Queue) -> Fallible<Self> {
+        Self::of(world, declaration, &VOTERS).await
+    }
+
+    /// Starts the [`FEW_VOTERS`].
+    pub(crate) async fn small(world: &World) -> Fallible<Self> {
+        Self::of(world, Queue::new(QUEUE), FEW_VOTERS).await
+    }
+
+    async fn of(world: &World, declaration: Queue, voters: &'static [&str]) -> Fallible<Self> {
         let cluster = Self {
             world: world.clone(),
             log: Log::default(),
             drain_time: Duration::ZERO,
             missed_heartbeats_max: 5,
             declaration,
+            voters,
         };
         cluster.start_voters().await.map(|()| cluster)
     }
@@ -171,18 +189,18 @@ impl Cluster {
 
     /// Starts the voters with further children after the queue.
     pub(crate) async fn start_voters_with(&self, workers: Vec<Worker>) -> Fallible {
-        let (log, drain_time) = (self.log.clone(), self.drain_time);
+        let (log, drain_time, voters) = (self.log.clone(), self.drain_time, self.voters);
         let (queue, missed_max) = (self.declaration.clone(), self.missed_heartbeats_max);
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
             let builder = builder.heartbeat(secs(1), missed_max);
-            let node = builder.drain_within(drain_time).tables(tables()).start().await?;
+            let node = builder.drain_within(drain_time).tables(tables_of(voters)).start().await?;
             log.install(&node);
             let supervisor = Supervisor::one_for_one().child(queue.clone().into_child());
             let workers = workers.iter().cloned().map(Worker::into_child);
             workers.fold(supervisor, starlings::SupervisorSpec::child).start(&node).await?;
             Ok(node)
         };
-        for node in self.world.start(VOTERS, startup).await? {
+        for node in self.world.start_all(voters, startup).await? {
             node.tables().all_voters_ready().await?;
         }
         Ok(())
@@ -194,9 +212,9 @@ impl Cluster {
     }
 
     pub(crate) async fn worker_of(&self, name: &str, worker: Worker) -> Fallible<Node> {
-        let (log, drain_time) = (self.log.clone(), self.drain_time);
+        let (log, drain_time, voters) = (self.log.clone(), self.drain_time, self.voters);
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
-            let node = builder.drain_within(drain_time).tables(tables()).start().await?;
+            let node = builder.drain_within(drain_time).tables(tables_of(voters)).start().await?;
             log.install(&node);
             Supervisor::one_for_one().child(worker.clone().into_child()).start(&node).await?;
             Ok(node)

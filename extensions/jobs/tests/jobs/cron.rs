@@ -27,6 +27,7 @@ async fn sleep_until(cluster: &Cluster, second: u64) {
 // promise: job.cron: Runs of a cron job do not overlap, no instant is run twice apart from retries, and missed
 // occurrences are coalesced into one run.
 #[test]
+#[ignore = "second tier"]
 fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -49,6 +50,7 @@ fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
 /// See riverqueue/river#1035 and dapr/dapr#4500.
 // promise: job.cron
 #[test]
+#[ignore = "second tier"]
 fn one_run_makes_up_for_an_outage_of_the_cluster() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -69,7 +71,7 @@ fn one_run_makes_up_for_an_outage_of_the_cluster() {
 #[test]
 fn long_runs_do_not_overlap_and_a_new_schedule_replaces_the_old_one() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         cluster.add(1, Sleep(secs(45))).cron("tick", EVERY_20_S, "UTC").await?;
         sleep_until(&cluster, 70).await;
@@ -86,7 +88,7 @@ fn long_runs_do_not_overlap_and_a_new_schedule_replaces_the_old_one() {
 #[test]
 fn a_failing_run_is_retried_until_the_next_occurrence() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         let id = cluster.add(1, Fail(99)).cron("tick", EVERY_20_S, "UTC").await?;
         let runs = cluster.log.until(6).await;
@@ -115,6 +117,7 @@ fn a_clock_that_goes_back_repeats_no_occurrence() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn declaring_a_job_again_repairs_the_due_time_from_a_wrong_clock() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -134,7 +137,7 @@ fn declaring_a_job_again_repairs_the_due_time_from_a_wrong_clock() {
 #[test]
 fn a_schedule_that_has_ended_leaves_a_dead_job() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         let id = cluster.add(1, Fail(1)).cron("once", "20 0 0 1 1 * 2030", "UTC").await?;
         cluster.until_empty().await;
@@ -147,7 +150,7 @@ fn a_schedule_that_has_ended_leaves_a_dead_job() {
 #[test]
 fn a_failing_run_is_retried_for_longer_than_another_job() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         let id = cluster.add(1, Fail(25)).cron("monthly", "1 0 1 * *", "UTC").await?;
         sleep_until(&cluster, 60).await;
@@ -164,7 +167,7 @@ fn a_failing_run_is_retried_for_longer_than_another_job() {
 #[test]
 fn a_retry_that_starts_late_leaves_the_next_occurrence_its_own_run() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         cluster.add(1, Fail(1)).cron("tick", EVERY_20_S, "UTC").await?;
         cluster.log.until(1).await;
@@ -185,9 +188,10 @@ async fn digest(job: Job, node: &Node) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_run_that_a_new_schedule_drops_does_not_leave_its_number_to_the_next() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker_of("w", Worker::of(QUEUE).job(digest)).await?;
         let declare =
             |expression| cluster.queue().add(digest, ()).cron("digest", expression, "UTC");

@@ -155,6 +155,7 @@ fn a_deadline_between_two_microseconds_is_met_although_the_clocks_differ() {
 // was replaced cannot set or cancel a reminder, unless it has called `remove_saved`. It receives none later than 2 s
 // after it was replaced, unless it has set a longer `max_staleness`.
 #[test]
+#[ignore = "second tier"]
 fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_reminder() {
     simulate(async |world| {
         let log = Log::default();
@@ -178,6 +179,7 @@ fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_remin
 /// Sequence: the keys return to their old instances before those can learn from the Raft leader that they were replaced.
 // promise: reminder.owner
 #[test]
+#[ignore = "second tier"]
 fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
     simulate(async |world| {
         let [a, b, c] = start(&world, &Log::default()).await?;
@@ -224,6 +226,7 @@ fn a_cancellation_does_not_overtake_an_earlier_persist() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_cancellation_does_not_overtake_an_earlier_save_that_is_not_awaited() {
     cancel_after_a_write(false);
 }

@@ -12,7 +12,9 @@ use starlings_jobs::{JobInfo, JobState, QueueHandle};
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Log, Task, VOTERS, eventually, most_at_once, simulate, tables};
+use crate::common::{
+    DAY, FEW_VOTERS, Log, Task, VOTERS, eventually, most_at_once, simulate, tables_of,
+};
 
 /// The number of reminders that one actor has in the test of a long line.
 const LINE_LEN: u32 = if cfg!(starlings_long) { 5000 } else { 60 };
@@ -112,19 +114,33 @@ struct Shop {
     log: Log,
     outage: Outage,
     timeout: Option<Duration>,
+    voters: &'static [&'static str],
 }
 
 impl Shop {
     async fn start(world: &World, timeout: Option<Duration>) -> Fallible<Self> {
-        let shop =
-            Self { world: world.clone(), log: Log::default(), outage: Outage::default(), timeout };
+        Self::on(world, &VOTERS, timeout).await
+    }
+
+    async fn on(
+        world: &World,
+        voters: &'static [&str],
+        timeout: Option<Duration>,
+    ) -> Fallible<Self> {
+        let shop = Self {
+            world: world.clone(),
+            log: Log::default(),
+            outage: Outage::default(),
+            timeout,
+            voters,
+        };
         shop.start_nodes().await.map(|()| shop)
     }
 
     async fn start_nodes(&self) -> Fallible {
-        let Self { log, outage, timeout, .. } = self.clone();
+        let Self { log, outage, timeout, voters, .. } = self.clone();
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
-            let node = builder.tables(tables()).start().await?;
+            let node = builder.tables(tables_of(voters)).start().await?;
             node.ready().await;
             node.tables().ready().await?;
             log.install(&node);
@@ -143,7 +159,7 @@ impl Shop {
                 .await?;
             Ok(node)
         };
-        self.world.start(VOTERS, startup).await.map(drop)
+        self.world.start_all(voters, startup).await.map(drop)
     }
 
     async fn crash_all_for(&self, time: Duration) -> Fallible {
@@ -180,6 +196,7 @@ impl Shop {
 // promise: reminder.order: An actor gets its reminders one at a time, by due time, and occupies one slot. A reminder
 // whose handler has failed does not hold up later ones.
 #[test]
+#[ignore = "second tier"]
 fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_actor() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -223,6 +240,7 @@ fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_h
 // promise: reminder.order
 // promise: reminder.failure
 #[test]
+#[ignore = "second tier"]
 fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -242,6 +260,7 @@ fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
 
 // promise: reminder.order
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_that_a_crash_has_interrupted_still_comes_before_the_next() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -258,6 +277,7 @@ fn a_reminder_that_a_crash_has_interrupted_still_comes_before_the_next() {
 // promise: reminder.failure: A failing `init`, a move or a lost node postpones a reminder, and is not its failure. The
 // loss of its worker is a failure from the second time in a row.
 #[test]
+#[ignore = "second tier"]
 fn only_the_repeated_loss_of_its_worker_counts_against_a_reminder() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -276,7 +296,7 @@ fn only_the_repeated_loss_of_its_worker_counts_against_a_reminder() {
 #[test]
 fn a_reminder_whose_handler_fails_or_panics_does_not_hold_up_later_ones() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         let failing = shop.agenda("x").set(vec![1], secs(1), Task::Fail(0)).await?;
         let panicking = shop.agenda("x").set(vec![2], secs(1), Task::Panic).await?;
         shop.agenda("x").set(vec![3], secs(1), Task::Succeed).await?;
@@ -292,7 +312,7 @@ fn a_reminder_whose_handler_fails_or_panics_does_not_hold_up_later_ones() {
 #[test]
 fn a_reminder_that_waits_for_its_turn_can_be_cancelled_replaced_and_paused() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         let ids = shop.agenda("x").set(vec![1, 2, 3, 4], secs(1), Task::Sleep(secs(4))).await?;
         shop.log.until(1).await;
         sleep(secs(1)).await;
@@ -311,9 +331,10 @@ fn a_reminder_that_waits_for_its_turn_can_be_cancelled_replaced_and_paused() {
 
 // promise: reminder.periodic: A periodic reminder never becomes dead, and its missed occurrences are merged into one.
 #[test]
+#[ignore = "second tier"]
 fn a_periodic_reminder_keeps_its_times_and_its_id_and_merges_missed_occurrences() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         assert_eq!(shop.agenda("x").repeat(secs(0), Task::Succeed).await?, None);
         let origin = world.now();
         let id = shop.agenda("x").repeat(secs(20), Task::Sleep(secs(3))).await?.unwrap();
@@ -332,9 +353,10 @@ fn a_periodic_reminder_keeps_its_times_and_its_id_and_merges_missed_occurrences(
 
 // promise: reminder.periodic
 #[test]
+#[ignore = "second tier"]
 fn a_periodic_reminder_whose_handler_always_fails_comes_at_each_occurrence() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         let origin = world.now();
         let id = shop.agenda("x").repeat(secs(10), Task::Fail(0)).await?.unwrap();
         sleep(secs(45)).await;
@@ -348,6 +370,7 @@ fn a_periodic_reminder_whose_handler_always_fails_comes_at_each_occurrence() {
 /// Each actor gets several reminders, so that some come from its own node and some from another.
 // promise: reminder.order
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -380,6 +403,7 @@ fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
 // promise: reminder.order
 // promise: reminder.failure
 #[test]
+#[ignore = "second tier"]
 fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_was_shut_down() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -406,6 +430,7 @@ fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_w
 
 /// Sequence: the reminders have had many attempts, and a node is killed while its worker delivers some of them.
 #[test]
+#[ignore = "second tier"]
 fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_attempts() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -430,6 +455,7 @@ fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_atte
 }
 
 #[test]
+#[ignore = "second tier"]
 fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -446,9 +472,10 @@ fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
 
 // promise: reminder.periodic
 #[test]
+#[ignore = "second tier"]
 fn a_periodic_reminder_whose_attempts_time_out_keeps_its_period() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         let origin = world.now();
         shop.agenda("x").repeat_within(secs(10), secs(1) / 10).await?;
         sleep(secs(55)).await;
@@ -459,6 +486,7 @@ fn a_periodic_reminder_whose_attempts_time_out_keeps_its_period() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;

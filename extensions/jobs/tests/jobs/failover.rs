@@ -16,7 +16,7 @@ use crate::common::{Cluster, DAY, QUEUE, simulate, work};
 #[test]
 fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let first = cluster.worker("first", 1).await?;
         cluster.add(1, Sleep(secs(60))).await?;
         cluster.log.until(1).await;
@@ -73,6 +73,7 @@ pub(crate) fn isolate(world: &World, node: &Node) {
 
 // promise: job.lease
 #[test]
+#[ignore = "second tier"]
 fn a_worker_keeps_its_job_through_a_short_outage_and_stops_it_after_a_long_one() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -94,6 +95,7 @@ fn a_worker_keeps_its_job_through_a_short_outage_and_stops_it_after_a_long_one()
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_running_job_outlasts_the_loss_of_the_quorum() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -114,6 +116,7 @@ fn a_running_job_outlasts_the_loss_of_the_quorum() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_cut_link_between_two_candidates_causes_no_duel_even_with_slow_disks() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -140,6 +143,7 @@ fn a_cut_link_between_two_candidates_causes_no_duel_even_with_slow_disks() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_dispatcher_in_the_minority_starts_nothing_and_is_replaced() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -162,7 +166,7 @@ fn a_dispatcher_in_the_minority_starts_nothing_and_is_replaced() {
 #[test]
 fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_failure() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let first = cluster.worker("first", 2).await?;
         cluster.add(1, Sleep(secs(3))).await?;
         cluster.log.until(1).await;
@@ -180,6 +184,7 @@ fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_shutdown_of_all_nodes_repeats_no_finished_job_and_fails_no_interrupted_one() {
     shut_down_all(secs(0));
     shut_down_all(secs(10));
@@ -262,7 +267,7 @@ fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
 #[test]
 fn a_worker_interrupts_its_jobs_before_the_deadline_of_a_shutdown() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let worker = cluster.worker("w", 1).await?;
         let id = cluster.add(1, Sleep(secs(600))).max_failures(1).await?;
         cluster.log.until(1).await;
@@ -277,6 +282,7 @@ fn a_worker_interrupts_its_jobs_before_the_deadline_of_a_shutdown() {
 /// The nodes allow a long silence, so a paused one looks like one whose program blocks its threads.
 // promise: job.takeover: A dispatcher that makes no progress for 6 s is replaced, even if its node stays connected.
 #[test]
+#[ignore = "second tier"]
 fn a_dispatcher_that_stands_still_loses_its_queue_and_an_idle_one_keeps_it() {
     simulate(async |world| {
         let mut cluster = Cluster::start(&world).await?;
@@ -301,6 +307,7 @@ fn a_dispatcher_that_stands_still_loses_its_queue_and_an_idle_one_keeps_it() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_queue_that_runs_only_on_nodes_without_a_replica_is_a_problem() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

@@ -16,7 +16,7 @@ async fn other(_job: Job, _text: String) {}
 #[test]
 fn jobs_are_listed_by_state_and_function_in_pages() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let guest = cluster.worker("w", 4).await?;
         let queue = cluster.queue();
         let dead = cluster.add(0, Fail(9)).max_failures(1).await?;

@@ -47,6 +47,7 @@ fn jobs_start_by_priority_and_then_by_due_time_and_never_early() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_idle_queue_starts_a_job_without_waiting_for_a_timer() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -66,7 +67,7 @@ fn an_idle_queue_starts_a_job_without_waiting_for_a_timer() {
 #[test]
 fn a_key_belongs_to_one_unfinished_job() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let first = cluster.add(1, Succeed).unique("k").await?;
         assert_eq!(cluster.add(2, Succeed).unique("k").await?, first);
         let third = cluster.add(3, Sleep(secs(5))).replace("k").await?;
@@ -89,7 +90,7 @@ fn a_key_belongs_to_one_unfinished_job() {
 #[test]
 fn a_running_job_that_is_replaced_is_not_retried() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 1).await?;
         cluster.add(1, Sleep(DAY)).timeout(secs(5)).replace("k").await?;
         cluster.log.until(1).await;
@@ -103,7 +104,7 @@ fn a_running_job_that_is_replaced_is_not_retried() {
 #[test]
 fn adding_a_clone_adds_nothing() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let job = cluster.add(1, Succeed);
         assert_eq!((job.clone().await?, job.clone().await?), (job.id(), job.id()));
         cluster.worker("w", 2).await?;
@@ -170,7 +171,7 @@ fn newer(_job: Job, node: &Node) {
 #[test]
 fn a_job_whose_function_no_worker_has_waits_and_blocks_nothing() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("old", 1).await?;
         let id = cluster.queue().add(newer, ()).priority(Priority::High).await?;
         cluster.add(2, Succeed).await?;
@@ -184,6 +185,7 @@ fn a_job_whose_function_no_worker_has_waits_and_blocks_nothing() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_clock_that_jumps_a_day_moves_only_delayed_jobs() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -211,7 +213,7 @@ fn a_clock_that_jumps_a_day_moves_only_delayed_jobs() {
 #[test]
 fn the_jobs_of_a_function_that_no_worker_has_are_named_and_can_be_discarded() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.add(1, Succeed).await?;
         sleep(secs(1)).await;
         assert_eq!(cluster.cell("oldest_function").await, Some("test.work".into()));

@@ -99,6 +99,7 @@ async fn start(world: &World, log: &Log, has_actors: bool) -> Fallible<[Node; 3]
 
 // promise: reminder.once
 #[test]
+#[ignore = "second tier"]
 fn reminders_outlast_a_crash_of_all_nodes_and_begin_in_order_once_they_are_due() {
     simulate(async |world| {
         let log = Log::default();
@@ -120,6 +121,7 @@ fn reminders_outlast_a_crash_of_all_nodes_and_begin_in_order_once_they_are_due()
 /// See dapr/dapr#6837 and dapr/dapr#1969.
 // promise: reminder.once
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
     simulate(async |world| {
         let log = Log::default();
@@ -140,6 +142,7 @@ fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellation() {
     simulate(async |world| {
         let log = Log::default();

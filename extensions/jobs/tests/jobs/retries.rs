@@ -13,7 +13,7 @@ use crate::common::{Cluster, DAY, simulate};
 #[test]
 fn the_delay_doubles_after_each_failure() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 1).await?;
         cluster.add(1, Fail(4)).await?;
         cluster.until_empty().await;
@@ -36,7 +36,7 @@ fn changed(_job: Job, _text: String) {}
 #[test]
 fn each_kind_of_failure_ends_in_a_dead_job_that_names_it() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker("w", 4).await?;
         let jobs = [
             (cluster.add(1, Fail(9)), "no 2"),
@@ -87,7 +87,7 @@ fn a_dead_job_frees_its_key_can_be_retried_and_expires_after_a_week() {
 #[test]
 fn a_job_that_kills_its_worker_becomes_dead() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let mut worker = cluster.worker("w", 1).await?;
         let id = cluster.add(1, Sleep(DAY)).max_failures(3).await?;
         for count in 1..=5 {

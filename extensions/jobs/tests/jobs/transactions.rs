@@ -13,7 +13,7 @@ use crate::common::{Cluster, Log, QUEUE, simulate};
 #[test]
 fn an_aborted_transaction_leaves_no_job_and_no_key_and_keys_hold_within_one() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let node = cluster.worker("w", 4).await?;
         let job = |label| cluster.add(label, Succeed).unique("k");
         let [first, second, third, invalid] = [job(1), job(2), job(3), job(4).max_failures(0)];
@@ -47,6 +47,7 @@ async fn count(job: Job, node: &Node) -> Result<(), TableError> {
 
 // promise: job.finish: This also holds for each run of a cron job.
 #[test]
+#[ignore = "second tier"]
 fn of_two_overlapping_attempts_only_the_current_one_can_finish() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -78,7 +79,7 @@ async fn leak(job: Job, node: &Node) -> Result<(), String> {
 #[test]
 fn an_earlier_attempt_and_a_cancelled_one_cannot_finish() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let node = cluster.worker_of("w", Worker::of(QUEUE).job(leak)).await?;
         let id = cluster.queue().add(leak, ()).await?;
         sleep(secs(5)).await;
@@ -97,7 +98,7 @@ fn an_earlier_attempt_and_a_cancelled_one_cannot_finish() {
 #[test]
 fn an_attempt_cannot_finish_a_job_that_was_added_again_with_its_id() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let node = cluster.worker_of("w", Worker::of(QUEUE).job(leak)).await?;
         let leaked = node.extension(parking_lot::Mutex::<Vec<Job>>::default);
         let job = cluster.queue().add(leak, ());

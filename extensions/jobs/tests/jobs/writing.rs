@@ -28,6 +28,7 @@ async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -48,9 +49,10 @@ fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_job_that_gives_up_is_dead_and_a_cron_job_comes_again() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker_of("w", Worker::of(QUEUE).job(poll)).await?;
         let gone = cluster.queue().add(poll, "gone".into()).await?;
         let failed = cluster.queue().add(poll, "x".into()).max_failures(1).await?;
@@ -83,7 +85,7 @@ async fn abandon(job: Job, node: &Node) -> Result<(), &'static str> {
 #[test]
 fn a_job_that_gives_up_during_a_shutdown_is_dead() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let worker = cluster.worker_of("w", Worker::of(QUEUE).job(abandon)).await?;
         let id = cluster.queue().add(abandon, ()).await?;
         cluster.log.until(1).await;

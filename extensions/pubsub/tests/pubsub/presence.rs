@@ -109,6 +109,7 @@ fn reading_needs_no_server() {
 /// Source: phoenixframework/phoenix#2306 and #5568, where deployments leave ghosts, and departed nodes accumulate.
 // promise: presence.session
 #[test]
+#[ignore = "second tier"]
 fn nodes_that_have_left_or_crashed_leave_nothing_behind() {
     seeds(1).allow_nondeterminism().run(async |world| {
         let [a, mut b] = world.start(["a", "b"], plain).await?;

@@ -23,6 +23,7 @@ async fn counter(node: &Node) -> Fallible<Table<u8, u64>> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn acknowledged_writes_survive_a_loss_of_power_during_a_later_write() {
     World::seeds(10).run(async |world| {
         let [mut node] = world.start(["a"], alone).await?;

@@ -78,6 +78,7 @@ fn an_acknowledgement_before_the_sync_is_found() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_lost_update_is_found() {
     assert_found("an update was lost", async |world, has_bug| {
         let [home] = world.start(["a"], counting).await?;

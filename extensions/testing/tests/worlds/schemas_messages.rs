@@ -116,7 +116,7 @@ impl Nodes {
         let network = MemoryNetwork::default();
         let builder = |name: &str| {
             let builder = Node::builder(&format!("{name}@test")).cookie("the cookie of the tests");
-            builder.pipe(network.pipe(name)).listen(format!("memory:{name}"))
+            builder.pipe(network.pipe(name)).listen(format!("memory:{name}")).without_own_threads()
         };
         let client = builder("client").start().await.unwrap();
         let server = configure(builder("server")).start().await.unwrap();

@@ -48,7 +48,7 @@ pub(crate) async fn sell_eventually(node: &Node) -> u64 {
 
 #[test]
 fn the_till_survives_a_partition_and_a_crash() {
-    let seeds = if cfg!(starlings_long) { 10 } else { 3 };
+    let seeds = if cfg!(starlings_long) { 10 } else { 1 };
     World::seeds(seeds).run(async |world| {
         let [a, b, c] = world.start(["a", "b", "c"], shop).await?;
         let before = sell_eventually(&a).await;

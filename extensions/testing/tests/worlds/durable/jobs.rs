@@ -58,6 +58,7 @@ async fn stored(node: &Node) -> Fallible<Vec<(String, bool)>> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn jobs_and_reminders_are_stored_with_the_state_or_not_at_all() {
     seeds(1).run(async |world| {
         let [node] = start_with(&world, ["a"], Store::File, children).await?;
@@ -84,6 +85,7 @@ fn jobs_and_reminders_are_stored_with_the_state_or_not_at_all() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn many_handlers_with_jobs_never_exceed_one_transaction() {
     seeds(1).run(async |world| {
         let [node] = start_with(&world, ["a"], Store::File, children).await?;

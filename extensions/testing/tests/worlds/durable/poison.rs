@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "second tier"]
 fn a_poison_message_restarts_nothing_and_arrives_once_the_bug_is_fixed() {
     on_one(bank, async |_, node| {
         outside(&node).has_bug.store(true, SeqCst);

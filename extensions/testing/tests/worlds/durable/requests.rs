@@ -35,6 +35,7 @@ fn a_retry_after_a_crash_takes_effect_once() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_retry_through_a_lost_quorum_takes_effect_once() {
     seeds(1).run(async |world| {
         let [a, b, c] = start_with(&world, ["a", "b", "c"], Store::Voters, bank).await?;
@@ -84,6 +85,7 @@ impl Brief {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn request_ids_outlast_an_outage_expire_in_use_and_are_limited() {
     let children = || vec![Keyed::<Brief>::default().into_child("brief")];
     on_one(children, async |_, node| {

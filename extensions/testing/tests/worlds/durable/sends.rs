@@ -33,6 +33,7 @@ async fn check_sum(node: &Node, (from, to): (&str, &str), acknowledged: &AtomicU
 }
 
 #[test]
+#[ignore = "second tier"]
 fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
     on_three(seeds(3), async |world, [a, b, c]| {
         let (from, to) = (key_on(&b).await?, key_on(&c).await?);
@@ -46,6 +47,7 @@ fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn messages_arrive_after_a_restart_of_all_nodes() {
     on_three(seeds(1), async |world, nodes| {
         let (from, to) = (key_on(&nodes[1]).await?, key_on(&nodes[2]).await?);
@@ -77,6 +79,7 @@ fn an_end_that_resumes_after_its_successor_has_finished_doubles_nothing() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_task_never_credits_what_was_not_debited() {
     on_three(seeds(2), async |world, [a, b, _]| {
         let (from, to) = (key_on(&b).await?, key_on(&a).await?);
@@ -94,6 +97,7 @@ fn a_task_never_credits_what_was_not_debited() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn opposite_transfers_and_those_to_oneself_or_a_singleton_finish_at_once() {
     on_three(seeds(1), async |_, [a, b, c]| {
         let (one, other) = (account(&a, key_on(&b).await?), account(&a, key_on(&c).await?));
@@ -111,6 +115,7 @@ fn opposite_transfers_and_those_to_oneself_or_a_singleton_finish_at_once() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn order_holds_across_deliveries_lines_restarts_and_wrong_clocks() {
     on_three(seeds(1), async |world, [a, mut b, c]| {
         let (from, to) = (account(&a, key_on(&b).await?), account(&a, key_on(&c).await?));
@@ -134,6 +139,7 @@ fn order_holds_across_deliveries_lines_restarts_and_wrong_clocks() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_singleton_delivers_what_its_predecessor_has_sent() {
     on_three(seeds(1), async |world, nodes| {
         let host = treasury(&nodes[0]).host().await?;
@@ -211,6 +217,7 @@ fn on_the_tables_the_marker_of_a_first_send_costs_no_commit() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
     /// The state, no lines, no marks, the floor, no answers, and the two clocks.
     type Record = (Option<(Vec<u8>, u64)>, u8, u8, u64, u8, u64, u64);

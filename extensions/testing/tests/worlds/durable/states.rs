@@ -59,6 +59,7 @@ async fn deploy(world: &World, store: Store, has_names: bool, child: ChildSpec) 
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
     for (store, has_names) in [(Store::File, false), (Store::File, true), (Store::Database, false)]
     {
@@ -152,6 +153,7 @@ fn a_cleared_state_is_not_listed_and_its_actor_still_recognizes_repeats() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_removal_that_races_the_first_send_never_deletes_an_outbox() {
     on_three(seeds(1), async |world, [a, _, c]| {
         let states = c.tables().keyed_states::<Account>("accounts");

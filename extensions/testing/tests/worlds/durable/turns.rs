@@ -154,6 +154,7 @@ fn the_error_of_a_call_commits_and_that_of_a_sent_cast_keeps_the_message_stored(
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_rollback_leaves_no_state_no_message_and_no_side_effect() {
     on_one(children, async |_, node| {
         count_events(&node)?;

@@ -8,6 +8,7 @@ use super::*;
 
 // promise: state.home: No node loads an actor's state from another store than that of the hosts that it has met.
 #[test]
+#[ignore = "second tier"]
 fn a_node_with_another_store_runs_no_actor_even_when_it_is_the_last_host() {
     let pairs = [
         (Store::File, Store::File),
@@ -51,6 +52,7 @@ fn a_type_whose_state_was_in_memory_starts_empty_on_another_node() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_node_that_is_cut_off_deposes_nobody() {
     for store in [Store::Voters, Store::Database] {
         seeds(2).run(async |world| {
@@ -108,6 +110,7 @@ fn keys_answer_soon_after_one_kill_and_after_two() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_node_that_alone_cannot_write_gives_its_actors_up_and_reports_their_casts() {
     for store in [Store::Voters, Store::Database] {
         seeds(2).run(async |world| {
@@ -138,6 +141,7 @@ fn a_node_that_alone_cannot_write_gives_its_actors_up_and_reports_their_casts() 
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_outage_of_all_nodes_moves_nothing_and_loses_nothing() {
     seeds(2).run(async |world| {
         let [a, b, c] = start(&world, ["a", "b", "c"], Store::Database).await?;

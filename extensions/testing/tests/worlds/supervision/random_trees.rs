@@ -180,6 +180,7 @@ fn a_tree_outlasts_any_one_fault() {
 
 /// In this seed, a reset makes a supervisor restart a branch whose remote child is still stopping.
 #[test]
+#[ignore = "second tier"]
 fn a_restarted_branch_waits_for_the_children_that_a_reset_has_cut_off() {
     World::only_seed(47).allow_nondeterminism().run(outlast_faults);
 }
