@@ -49,6 +49,7 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
 // wait for a whole burst of other writes. The time that `saved` waits in that queue does not count towards the start
 // timeout.
 #[test]
+#[ignore = "second tier"]
 fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;
@@ -91,6 +92,7 @@ fn small_writes_do_not_overtake_a_large_one_that_waits_for_room() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn without_a_quorum_a_long_queue_fails_as_a_whole_and_frees_its_room() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;

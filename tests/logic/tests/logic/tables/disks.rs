@@ -30,6 +30,7 @@ fn two_of_three_files_have_all_that_was_acknowledged() {
 
 // promise: table.stored
 #[test]
+#[ignore = "second tier"]
 fn one_node_grows_to_three_which_save_its_snapshot() {
     simulate(async |world| {
         let b = start_tables(&world, "b", TablesConfig::alone().stored_in("tables")).await;

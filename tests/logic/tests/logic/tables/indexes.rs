@@ -19,6 +19,7 @@ async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
 // promise: table.index: Once an index is built, it agrees with its table in every snapshot. A node that has not
 // declared the index cannot write to the table.
 #[test]
+#[ignore = "second tier"]
 fn an_index_that_is_built_under_writes_has_each_row_once() {
     simulate(async |world| {
         let [a, b, c] = three_voters(&world).await;

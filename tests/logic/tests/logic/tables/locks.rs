@@ -16,6 +16,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 // promise: lock.one
 #[test]
+#[ignore = "second tier"]
 fn holders_take_turns_and_their_tokens_rise() {
     simulate(async |world| {
         let nodes = three_voters(&world).await;
@@ -232,6 +233,7 @@ fn the_timeout_of_a_lock_covers_an_outage() {
 // merely because the release is still in progress. The same holds for the strong name of an actor that has exited.
 // `register_strong` waits up to 5 s for such a release.
 #[test]
+#[ignore = "second tier"]
 fn a_single_try_waits_for_the_release_of_its_own_node() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;

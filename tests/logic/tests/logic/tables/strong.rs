@@ -15,6 +15,7 @@ use tokio::time::sleep;
 // promise: name.strong: A child with `strong_name` does not start on a node without a quorum. `whereis_strong` can be
 // stale.
 #[test]
+#[ignore = "second tier"]
 fn a_strong_name_has_one_owner_until_that_exits() {
     simulate(async |world| {
         let [a, b, _] = three_voters(&world).await;
@@ -171,6 +172,7 @@ impl Claimant {
 /// Sequence: all nodes keep writing, so the name is still being released when the next instance asks for it.
 // promise: lock.release
 #[test]
+#[ignore = "second tier"]
 fn an_actor_that_is_restarted_after_a_crash_gets_its_strong_name_again() {
     simulate(async |world| {
         const CRASHES: usize = 50;

@@ -43,6 +43,7 @@ enum Outage {
 // newer instance has taken over exits, and this exit does not count as a crash. The calls still in its mailbox fail
 // with `NoProc`, and the casts still in its mailbox go to the newer instance.
 #[test]
+#[ignore = "second tier"]
 fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
     for outage in [Outage::Partition, Outage::Pause] {
         simulate(async |world| {
@@ -168,6 +169,7 @@ async fn with_a_stale_senior(world: &World, old: &Node, main: &Node) -> [Pid<Led
 
 // promise: state.owner
 #[test]
+#[ignore = "second tier"]
 fn a_backlog_of_casts_is_not_lost_at_a_stale_instance_that_wins_the_name() {
     simulate(async |world| {
         let [main, _, old] = three_voters(&world).await;
@@ -221,6 +223,7 @@ fn an_instance_with_a_slow_disk_waits_for_its_check_when_a_partition_heals() {
 /// Sequence: the node returns over a slow link, and must copy many rows before it learns of the successor.
 // promise: state.owner
 #[test]
+#[ignore = "second tier"]
 fn an_instance_waits_while_its_replica_catches_up_unless_it_is_cut_off_again() {
     for is_cut_off_again in [false, true] {
         simulate(async |world| {
@@ -277,6 +280,7 @@ fn an_instance_on_a_lagging_replica_keeps_answering() {
 /// Sequence: only casts are sent, so nothing else starts the next instance of the key.
 // promise: state.owner
 #[test]
+#[ignore = "second tier"]
 fn casts_to_a_replaced_keyed_actor_start_its_successor() {
     simulate(async |world| {
         let [main, _, apart] = three_voters(&world).await;
@@ -299,6 +303,7 @@ fn casts_to_a_replaced_keyed_actor_start_its_successor() {
 /// Sequence: the sender loses the node that holds its casts, and continues with a new instance. Then that node returns.
 // promise: state.owner
 #[test]
+#[ignore = "second tier"]
 fn the_casts_of_a_replaced_instance_do_not_follow_later_messages_of_their_sender() {
     for is_keyed in [true, false] {
         simulate(async |world| {

@@ -114,6 +114,7 @@ fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
 /// Method: a follower's link is silenced a little later in each round, so before and after each message of its write.
 // promise: table.once
 #[test]
+#[ignore = "second tier"]
 fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
     simulate(async |world| {
         let (mut nodes, mut sum, mut settled) = (three_voters(&world).await, 0, [0; 2]);
@@ -148,6 +149,7 @@ fn a_write_whose_answer_is_lost_is_applied_once_or_never() {
 
 // promise: table.once
 #[test]
+#[ignore = "second tier"]
 fn writes_are_applied_once_while_leaders_are_lost() {
     simulate(async |world| {
         let mut nodes = three_voters(&world).await;

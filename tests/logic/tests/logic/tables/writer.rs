@@ -148,6 +148,7 @@ fn saves_that_wait_for_room_fail_in_a_long_outage() {
 /// timeout.
 // promise: state.burst
 #[test]
+#[ignore = "second tier"]
 fn the_wait_for_room_does_not_count_towards_the_start_timeout() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;
