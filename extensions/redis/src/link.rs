@@ -1,5 +1,6 @@
 //! One multiplexed connection, which is opened when it is needed, and dropped when it has failed.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use redis::{
     AsyncConnectionConfig, Client, ErrorKind, FromRedisValue, RedisError, RedisResult,
     ScriptInvocation,
 };
-use starlings_runtime::ordered::OrdMap;
 use starlings_tables::store::DatabaseError;
 use tokio::task::JoinError;
 use tokio::time::{Instant, timeout};
@@ -188,7 +188,7 @@ async fn inspect(
     has_waitaof: bool,
 ) -> RedisResult<Connected> {
     let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
-    let config: Option<OrdMap<_, _>> =
+    let config: Option<HashMap<_, _>> =
         ask(&mut connection, &["CONFIG", "GET", "*appendfsync*"]).await?;
     let server = Server::parse(&info, &config.unwrap_or_default(), has_waitaof);
     Ok(Connected { connection, server, checked_at: Instant::now() })

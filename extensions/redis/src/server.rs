@@ -1,6 +1,7 @@
 //! The settings of a server, and what they allow.
 
-use starlings_runtime::ordered::OrdMap;
+use std::collections::HashMap;
+
 use starlings_tables::store::DatabaseError;
 
 #[derive(Debug)]
@@ -45,8 +46,8 @@ pub(crate) enum Need {
 
 impl Server {
     /// Takes the output of `INFO`, and the settings about syncing.
-    pub(crate) fn parse(info: &str, config: &OrdMap<String, String>, has_waitaof: bool) -> Self {
-        let fields: OrdMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
+    pub(crate) fn parse(info: &str, config: &HashMap<String, String>, has_waitaof: bool) -> Self {
+        let fields: HashMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let pauses_syncing = config.get("no-appendfsync-on-rewrite").is_some_and(|it| it == "yes");
         let is_rewriting =
@@ -160,7 +161,7 @@ mod tests {
 
     #[test]
     fn waitaof_is_not_used_where_it_waits_for_a_timer() {
-        let is_used = |info| Server::parse(info, &OrdMap::new(), true).has_waitaof;
+        let is_used = |info| Server::parse(info, &HashMap::new(), true).has_waitaof;
         assert!(!is_used("redis_version:7.2.11"));
         assert!(is_used("redis_version:7.4.0"));
         assert!(is_used("redis_version:7.2.4\nvalkey_version:8.0.1"));

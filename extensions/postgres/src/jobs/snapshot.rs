@@ -130,7 +130,7 @@ impl Snapshot {
     }
 
     /// The commit claims a number of jobs instead of particular ones, so it can pass over rows that are locked.
-    pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> OrdMap<Share<'a>, i32> {
+    pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> Vec<(Share<'a>, i32)> {
         let mut by_id = HashMap::new();
         for (function, DueJobs { jobs, .. }) in &self.by_function {
             let candidates = jobs.iter().take(plan.picks.len());
@@ -149,7 +149,7 @@ impl Snapshot {
                 *shares.entry(Share { function, priority, worker, first }).or_default() += 1;
             }
         }
-        shares
+        Vec::from_iter(shares)
     }
 }
 

@@ -66,7 +66,7 @@ struct Commit<'a> {
     /// The new head for no claim, for one claim, and so on, as far as they differ.
     heads: Vec<Head>,
     outcomes: Vec<Value>,
-    shares: OrdMap<Share<'a>, i32>,
+    shares: Vec<(Share<'a>, i32)>,
     deletes_dead_jobs: bool,
 }
 
@@ -112,7 +112,7 @@ impl Queue {
                 before: &stepped.head,
                 heads: vec![stepped.head.clone()],
                 outcomes,
-                shares: OrdMap::new(),
+                shares: Vec::new(),
                 deletes_dead_jobs: !stepped.died.is_empty(),
             };
             unapplied.extend(collect(step, &self.commit(step, &commit).await?, &mut stepped)?);
@@ -194,7 +194,7 @@ impl Queue {
         let snapshot = self.read_snapshot(step, step_count).await?;
         let plan = snapshot.plan(step);
         let shares = snapshot.shares(&plan);
-        let claim_count = shares.values().map(|count| count.unsigned_abs() as usize).sum();
+        let claim_count = shares.iter().map(|(_, count)| count.unsigned_abs() as usize).sum();
         let mut stepped = Stepped::new(plan.head_after(0), snapshot.now);
         stepped.cancelled.clone_from(&snapshot.cancelled);
 
@@ -299,8 +299,8 @@ impl Queue {
     async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
         let Commit { before, heads, outcomes, shares, deletes_dead_jobs } = commit;
         let (first_dues, first_ids): (Vec<_>, Vec<_>) = shares
-            .keys()
-            .map(|it| (it.first.due.cast_signed(), it.first.job.to_bytes().to_vec()))
+            .iter()
+            .map(|(share, _)| (share.first.due.cast_signed(), share.first.job.to_bytes().to_vec()))
             .unzip();
         self.postgres
             .write(
@@ -310,13 +310,13 @@ impl Queue {
                     (&before.encode(), Type::BYTEA),
                     (&heads.iter().map(Head::encode).collect::<Vec<_>>(), Type::BYTEA_ARRAY),
                     (&Value::from(outcomes.clone()).to_string(), Type::TEXT),
-                    (&shares.keys().map(|it| it.function).collect::<Vec<_>>(), Type::TEXT_ARRAY),
-                    (&shares.keys().map(|it| it.priority).collect::<Vec<_>>(), Type::INT2_ARRAY),
+                    (&shares.iter().map(|(share, _)| share.function).collect::<Vec<_>>(), Type::TEXT_ARRAY),
+                    (&shares.iter().map(|(share, _)| share.priority).collect::<Vec<_>>(), Type::INT2_ARRAY),
                     (
-                        &shares.keys().map(|it| it.worker.encode()).collect::<Vec<_>>(),
+                        &shares.iter().map(|(share, _)| share.worker.encode()).collect::<Vec<_>>(),
                         Type::BYTEA_ARRAY,
                     ),
-                    (&shares.values().collect::<Vec<_>>(), Type::INT4_ARRAY),
+                    (&shares.iter().map(|(_, count)| count).collect::<Vec<_>>(), Type::INT4_ARRAY),
                     (&step.token().cast_signed(), Type::INT8),
                     (&deletes_dead_jobs.then_some(DEAD_MAX as i32), Type::INT4),
                     (&DEAD_MICROS, Type::INT8),
