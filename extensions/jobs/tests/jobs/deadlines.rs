@@ -5,11 +5,12 @@ use std::time::{Duration, SystemTime};
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Fallible, Log, VOTERS, secs, simulate, tables};
+use crate::common::{DAY, Log, VOTERS, eventually, simulate, tables};
 
 /// Has a deadline until it has expired.
 struct Cart(Option<SystemTime>);
@@ -154,6 +155,7 @@ fn a_deadline_between_two_microseconds_is_met_although_the_clocks_differ() {
 // was replaced cannot set or cancel a reminder, unless it has called `remove_saved`. It receives none later than 2 s
 // after it was replaced, unless it has set a longer `max_staleness`.
 #[test]
+#[ignore = "second tier"]
 fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_reminder() {
     simulate(async |world| {
         let log = Log::default();
@@ -177,6 +179,7 @@ fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_remin
 /// Sequence: the keys return to their old instances before those can learn from the Raft leader that they were replaced.
 // promise: reminder.owner
 #[test]
+#[ignore = "second tier"]
 fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
     simulate(async |world| {
         let [a, b, c] = start(&world, &Log::default()).await?;
@@ -198,7 +201,7 @@ fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly() {
     simulate(async |world| {
         let log = Log::default();
@@ -223,6 +226,7 @@ fn a_cancellation_does_not_overtake_an_earlier_persist() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_cancellation_does_not_overtake_an_earlier_save_that_is_not_awaited() {
     cancel_after_a_write(false);
 }
@@ -235,7 +239,7 @@ fn cancel_after_a_write(persists: bool) {
         nodes.iter().for_each(|node| world.slow_disk(node, secs(1)..=secs(1)));
         cart(&nodes[0], 0).expire_now(persists)?;
         let queues = async || nodes[0].report(nodes[0].name(), Query::new("queues")).await.unwrap();
-        until(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
+        eventually(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
             .await?;
         nodes.iter().for_each(|node| world.power_off(node));
         let [node, ..] = start(&world, &Log::default()).await?;

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use starlings::inspection::Cell;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, Fallible, QUEUE, most_at_once, secs, simulate, work};
+use crate::common::{Cluster, QUEUE, most_at_once, simulate, work};
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -138,6 +139,7 @@ fn free_slots_of_other_workers_are_filled_first() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn prefetching_wastes_no_tokens_of_a_rate_limit() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).rate(20, secs(3600))).await?;

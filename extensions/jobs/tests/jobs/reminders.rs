@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{Fallible, Log, VOTERS, secs, simulate, tables};
+use crate::common::{Log, VOTERS, simulate, tables};
 
 /// The number of reminders in the test of many. `STARLINGS_REMINDERS` overrides it.
 const MANY: u32 = if cfg!(starlings_long) { 100_000 } else { 300 };
@@ -96,8 +97,31 @@ async fn start(world: &World, log: &Log, has_actors: bool) -> Fallible<[Node; 3]
     world.start(VOTERS, startup).await
 }
 
-/// See dapr/dapr#6837 and dapr/dapr#1969.
+// promise: reminder.once
 #[test]
+#[ignore = "second tier"]
+fn reminders_outlast_a_crash_of_all_nodes_and_begin_in_order_once_they_are_due() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = start(&world, &log, true).await?;
+        let (alarm, began) = (nodes[0].keyed::<Alarm>("alarms").get("alarm"), world.now());
+        for delay in [30, 5, 6] {
+            alarm.set(delay.to_string(), secs(delay.into()), delay).await??;
+        }
+        nodes.iter().for_each(|node| world.crash(node));
+        start(&world, &log, true).await?;
+        for run in log.until(3).await {
+            assert!(run.wall_clock >= began + secs(run.label.into()), "{run:?}");
+        }
+        assert_eq!(log.labels(), [5, 6, 30]);
+        Ok(())
+    });
+}
+
+/// See dapr/dapr#6837 and dapr/dapr#1969.
+// promise: reminder.once
+#[test]
+#[ignore = "second tier"]
 fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
     simulate(async |world| {
         let log = Log::default();
@@ -118,6 +142,7 @@ fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellation() {
     simulate(async |world| {
         let log = Log::default();
@@ -134,6 +159,7 @@ fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellat
     });
 }
 
+// promise: reminder.once
 #[test]
 fn a_failed_handler_gets_the_reminder_again() {
     simulate(async |world| {
@@ -149,7 +175,7 @@ fn a_failed_handler_gets_the_reminder_again() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
     simulate(async |world| {
         let log = Log::default();
@@ -181,7 +207,7 @@ fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
 /// all nodes are down. See dotnet/orleans#4989 and dotnet/orleans#8867.
 // promise: reminder.once: This holds even after passivation, a move, or a restart of all nodes with files.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn many_reminders_survive_passivation_a_rolling_restart_and_a_kill_of_all_nodes() {
     let count = std::env::var("STARLINGS_REMINDERS").map_or(MANY, |it| it.parse().unwrap());
     simulate(async |world| {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Succeed};
-use crate::common::{Cluster, Fallible, QUEUE, secs, serve, simulate, work};
-use crate::logging::log_to;
+use crate::common::{Cluster, QUEUE, serve, simulate, work};
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -55,6 +55,7 @@ async fn second(_job: Job) {}
 async fn not_due(_job: Job) {}
 
 #[test]
+#[ignore = "second tier"]
 fn a_queue_that_no_node_runs_and_functions_that_no_worker_has_are_named() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).rate(1, secs(3600))).await?;

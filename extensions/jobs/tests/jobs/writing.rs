@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::Context as _;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::common::{Cluster, Fallible, Log, QUEUE, secs, serve, simulate};
+use crate::common::{Cluster, Log, QUEUE, serve, simulate};
 
 #[remote(name = "test.poll")]
 async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
@@ -27,6 +28,7 @@ async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -47,9 +49,10 @@ fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_job_that_gives_up_is_dead_and_a_cron_job_comes_again() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         cluster.worker_of("w", Worker::of(QUEUE).job(poll)).await?;
         let gone = cluster.queue().add(poll, "gone".into()).await?;
         let failed = cluster.queue().add(poll, "x".into()).max_failures(1).await?;
@@ -82,7 +85,7 @@ async fn abandon(job: Job, node: &Node) -> Result<(), &'static str> {
 #[test]
 fn a_job_that_gives_up_during_a_shutdown_is_dead() {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let cluster = Cluster::small(&world).await?;
         let worker = cluster.worker_of("w", Worker::of(QUEUE).job(abandon)).await?;
         let id = cluster.queue().add(abandon, ()).await?;
         cluster.log.until(1).await;
@@ -94,7 +97,7 @@ fn a_job_that_gives_up_during_a_shutdown_is_dead() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_unit_test_calls_the_function() -> Fallible {
     let node = Node::builder("shop@localhost").start().await?;
     let job = Job::for_test(0);
@@ -149,6 +152,7 @@ async fn encode_part(job: Job, #[local] gate: Gate) {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallible {
     let (gate, node) = Gate::start(Worker::of(QUEUE).job(encode).slots(4)).await?;
     let jobs = [(); 4].map(|()| node.queue(QUEUE).add(encode, false));
@@ -159,6 +163,7 @@ async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallib
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_attempt_that_has_timed_out_lasts_until_its_blocking_work_returns() -> Fallible {
     let (gate, node) =
         Gate::start(Worker::of(QUEUE).job(encode).job(encode_part).job(compute)).await?;
