@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_tables::store::DatabaseError;
 
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(crate) enum Need {
 impl Server {
     /// Takes the output of `INFO`, and the settings about syncing.
     pub(crate) fn parse(info: &str, config: &HashMap<String, String>, has_waitaof: bool) -> Self {
-        let fields: HashMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
+        let fields: OrdMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let pauses_syncing = config.get("no-appendfsync-on-rewrite").is_some_and(|it| it == "yes");
         let is_rewriting =

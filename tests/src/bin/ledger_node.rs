@@ -68,7 +68,7 @@ struct Account(BTreeSet<u64>);
 #[actor(name = "test.account", durable = true)]
 impl Account {
     #[call]
-    fn transfer(&mut self, to: Ref<Account>, number: u64, cx: &mut Cx<Self>) {
+    fn transfer(&mut self, to: Ref<Self>, number: u64, cx: &mut Cx<Self>) {
         cx.send(&to).deposit(number);
     }
 

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-pub(crate) use free_address;
 use parking_lot::Mutex;
 use starlings::until;
-use starlings_fixtures::{DEADLINE, free_address, skip};
+pub(crate) use starlings_fixtures::free_address;
+use starlings_fixtures::{DEADLINE, skip};
 use starlings_postgres::Postgres;
 use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls};

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 use starlings::inspection::Reports;
-use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, alone};
 use starlings_observer::{Observer, ObserverError};
 

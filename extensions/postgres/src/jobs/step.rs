@@ -310,8 +310,14 @@ impl Queue {
                     (&before.encode(), Type::BYTEA),
                     (&heads.iter().map(Head::encode).collect::<Vec<_>>(), Type::BYTEA_ARRAY),
                     (&Value::from(outcomes.clone()).to_string(), Type::TEXT),
-                    (&shares.iter().map(|(share, _)| share.function).collect::<Vec<_>>(), Type::TEXT_ARRAY),
-                    (&shares.iter().map(|(share, _)| share.priority).collect::<Vec<_>>(), Type::INT2_ARRAY),
+                    (
+                        &shares.iter().map(|(share, _)| share.function).collect::<Vec<_>>(),
+                        Type::TEXT_ARRAY,
+                    ),
+                    (
+                        &shares.iter().map(|(share, _)| share.priority).collect::<Vec<_>>(),
+                        Type::INT2_ARRAY,
+                    ),
                     (
                         &shares.iter().map(|(share, _)| share.worker.encode()).collect::<Vec<_>>(),
                         Type::BYTEA_ARRAY,

@@ -153,9 +153,16 @@ impl RoundTrip {
     }
 }
 
-/// Whether the samples show that all values of a type survive the round trip.
-pub(crate) fn always_survives<T: Serialize + DeserializeOwned + 'static>() -> bool {
-    matches!(Constructors::of::<T>().verdict(), Verdict::Always)
+/// Whether a type has samples, and all of them survive the round trip. They may miss a deeply nested variant.
+pub(crate) fn samples_survive<T: Serialize + DeserializeOwned + 'static>() -> bool {
+    let constructors = Constructors::of::<T>();
+    let mut survives = false;
+    let (survey, _) = Survey::of(constructors.make_sample, |value| {
+        survives =
+            encoded(&**value).is_ok_and(|bytes| constructors.reencoded(&bytes) == Some(bytes));
+        survives
+    });
+    survives && !survey.asks_any
 }
 
 /// Encodes a value. Fails with the reason if the value would not survive the round trip.

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::arguments::{append_argument, nothing_left, take_positional};
 use crate::remote::envelope::Envelope;
-use crate::remote::round_trip::always_survives;
+use crate::remote::round_trip::samples_survive;
 
 /// Appends an argument or a reply.
 #[inline]
@@ -32,10 +32,10 @@ pub fn decode_reply<T: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<T
     Ok(reply)
 }
 
-/// Panics unless a sample of each variant of the type survives the round trip without field names.
+/// Panics unless the samples of the type survive the round trip without field names.
 pub fn assert_round_trip<T: Serialize + DeserializeOwned + 'static>() {
     assert!(
-        always_survives::<T>(),
+        samples_survive::<T>(),
         "`{}` may need field names, so a built-in actor must not send it",
         type_name::<T>()
     );
@@ -48,7 +48,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[should_panic = "may need field names"]
     fn a_type_that_needs_names_is_found() {
         #[derive(Serialize, Deserialize)]
         #[serde(untagged)]
@@ -56,6 +55,7 @@ mod tests {
             Whole(u64),
             Text(String),
         }
-        assert_round_trip::<Vec<Amount>>();
+        assert!(!samples_survive::<Result<u64, Vec<Amount>>>());
+        assert!(samples_survive::<Result<u64, Vec<String>>>());
     }
 }

@@ -10,14 +10,13 @@ use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData
 use starlings::actors::TraceContext;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use tracing::{Instrument as _, info_span};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, reload};
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
-
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Exports a span with this name, as a child of the current one.
 fn mark(label: &str) {
