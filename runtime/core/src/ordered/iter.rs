@@ -13,6 +13,10 @@ pub struct Range<'a, K, V> {
     pub(super) back: &'a [(K, V)],
 }
 
+impl<K, V> Range<'_, K, V> {
+    pub(super) const EMPTY: Self = Self { front: &[], chunks: &[], back: &[] };
+}
+
 impl<'a, K, V> Iterator for Range<'a, K, V> {
     type Item = (&'a K, &'a V);
 

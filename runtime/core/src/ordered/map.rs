@@ -164,6 +164,10 @@ impl<K: Ord, V> OrdMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        // Hot paths search maps that are nearly always empty, such as the concurrent writes to a cache.
+        if self.is_empty() {
+            return Range::EMPTY;
+        }
         self.between(self.places(range.start_bound(), range.end_bound()))
     }
 
