@@ -40,7 +40,7 @@ type Fallible<T> = Result<T, Box<dyn Error>>;
 /// The number of seeds in a long run. The first runs twice, to check that it repeats.
 const SEEDS: u64 = 2;
 
-/// The number of seeds in a short run: as many small ones as fit into a minute in a debug build.
+/// The number of seeds in the second tier: as many small ones as fit into a minute in a debug build.
 const SMALL_SEEDS: usize = 5;
 
 /// How many of those the first test runs. A second test runs the rest in parallel.
