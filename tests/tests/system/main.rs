@@ -40,11 +40,11 @@ type Fallible<T> = Result<T, Box<dyn Error>>;
 /// The number of seeds in a long run. The first runs twice, to check that it repeats.
 const SEEDS: u64 = 2;
 
-/// The number of seeds in the second tier: as many small ones as fit into a minute in a debug build.
-const SMALL_SEEDS: usize = 5;
+/// The number of small seeds. Each takes about a minute in a debug build.
+const SMALL_SEEDS: usize = if cfg!(starlings_long) { 5 } else { 2 };
 
 /// How many of those the first test runs. A second test runs the rest in parallel.
-const FIRST_SEEDS: usize = 2;
+const FIRST_SEEDS: usize = 1;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
