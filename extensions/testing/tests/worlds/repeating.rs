@@ -74,7 +74,9 @@ fn seeds_repeat_on_parallel_threads_and_in_another_process() {
         return println!("{:?}", digests());
     }
     let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["seeds_repeat_on_parallel_threads", "--nocapture"]).env(CHILD, "1");
+    child
+        .args(["seeds_repeat_on_parallel_threads", "--include-ignored", "--nocapture"])
+        .env(CHILD, "1");
     let child = std::thread::spawn(move || child.output().unwrap());
     let parallel = std::thread::spawn(digests);
     let own = digests();
