@@ -41,7 +41,7 @@ pub(crate) struct Activity {
 struct Details {
     /// The sample of the running handler.
     sample: Option<Sample>,
-    /// The oldest first. Some may have ended.
+    /// Some may have ended.
     waits: Vec<Weak<Wait>>,
     /// Whether the node checks this actor for [deadlocks](super::deadlocks).
     is_listed: bool,
@@ -203,7 +203,13 @@ impl Activity {
     pub(crate) fn waits(&self, count_max: usize) -> Vec<Arc<Wait>> {
         let details = self.details.lock();
         let waits = details.iter().flat_map(|details| &details.waits);
-        waits.filter_map(Weak::upgrade).take(count_max).collect()
+        let mut waits: Vec<_> = waits.filter_map(Weak::upgrade).collect();
+        drop(details);
+
+        // A wait that began as a note was added late.
+        waits.sort_by_key(|wait| wait.since);
+        waits.truncate(count_max);
+        waits
     }
 
     /// Returns all of the actor's waits. If there are none, the caller must take the actor off its list.

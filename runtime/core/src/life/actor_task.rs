@@ -1,5 +1,6 @@
 //! The future that an actor's task runs: `init`, the message loop, and the exit.
 
+use std::any::Any;
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -19,10 +20,10 @@ use crate::life::gate::{Admission, Gate};
 use crate::life::handoff::Handoff;
 use crate::life::leftovers::Leftovers;
 use crate::life::postponed::{Postponed, waits_for};
-use crate::life::slice::Last;
+use crate::life::slice;
 use crate::life::turn::{self, MESSAGES_PER_CHECK};
 use crate::message::erased::{AnyItem, Typed};
-use crate::message::mailbox::Item;
+use crate::message::mailbox::{AnyMailbox, Item};
 use crate::message::queue::Queue;
 use crate::message::trace;
 use crate::node::Node;
@@ -127,7 +128,7 @@ impl<A: Actor> ActorTask<A> {
             })
             .await;
             if let Stage::Starting(init) = &mut self.stage {
-                let started = match self.ending.wait_for(init).await {
+                let started = match self.ending.wait_for(init, A::HAS_SYNC_INIT).await {
                     Some(result) => self.finish_init(result),
                     None => {
                         let _ = self.drop_state();
@@ -140,7 +141,7 @@ impl<A: Actor> ActorTask<A> {
                 }
             }
             let Stage::Alive(actor, cx) = &mut self.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &self.ending.node)).await {
+            let mut reason = match caught(serve(actor, cx, &self.ending)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
@@ -229,10 +230,11 @@ const MESSAGES_PER_BUDGET_UNIT: u8 = 8;
 fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
-    node: &'a Node,
+    ending: &'a ExitReporter,
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
     // Avoid separate references to the fields of these values, because each would be stored in every actor's task.
-    let mut counter = MessageCounter { cell: cx.cell(), node, reported: 0 };
+    let mut counter = MessageCounter::<A>::new(ending);
+    let is_multi_threaded = ending.node.platform().is_multi_threaded();
     let mut taken = TakenMessages { cx, batch: Queue::default(), postponed: Outlined::NONE };
     if taken.cx.handoff().is_some_and(Handoff::has_backlog) {
         taken.batch.push_back(Item::Info(Info::new(Inherit)));
@@ -242,11 +244,12 @@ fn serve<'a, A: Actor>(
         let mut waited = false;
         let mut eager_turns = 0;
         loop {
-            if begin_first(actor, &mut taken, &counter.cell) {
+            let first = begin_first(actor, &mut taken, counter.cell);
+            if first == First::Begun {
                 let Some(Item::Message(message)) = taken.batch.pop_front() else { continue };
                 actor.handle(message, taken.cx).await?;
             } else {
-                match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
+                match next_after(first, actor, &mut taken, counter.cell) {
                     Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
                     Next::Item(Item::Traced(traced)) => {
                         let handler = actor.handle(traced.1, taken.cx);
@@ -270,30 +273,27 @@ fn serve<'a, A: Actor>(
                     Next::Wait => {
                         counter.cell.activity.note_idle();
                         counter.report(COUNTED_AT_ONCE);
-                        // Keep the time slice after the first messages. A spawner that makes a single call often continues
-                        // immediately, while another thread handles the actor's exit.
-                        let gives_up = || {
-                            (std::mem::replace(&mut waited, true)
-                                || counter.cell.mailbox.handled() == 0)
-                                && counter.node.platform().is_multi_threaded()
-                                && !turn::is_worth_a_thread()
-                        };
-                        let refilled =
-                            Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
-                        if refilled.is_err()
-                            && counter.node.is_draining()
-                            && taken.cx.handoff().is_none()
-                        {
+                        let refilled = poll_fn(|task| {
+                            let polled = counter.cell.mailbox.poll_take(&mut taken.batch, task);
+                            if polled.is_pending()
+                                && is_multi_threaded
+                                && gives_up_slice(&counter.cell.mailbox, &mut waited)
+                            {
+                                slice::give_up(task);
+                            }
+                            polled
+                        });
+                        let Err(reason) = refilled.await else { continue };
+                        if counter.node.is_draining() && taken.cx.handoff().is_none() {
                             taken.dispose(|leftovers| leftovers.reject());
                         }
-                        refilled?;
-                        continue;
+                        return Err(reason.to_reason());
                     }
                 }
             }
             handled = handled.wrapping_add(1);
             if (counter.cell.activity.finish() || handled.is_multiple_of(MESSAGES_PER_CHECK))
-                && must_step_aside(&counter.cell, &mut taken)
+                && must_step_aside(counter.cell, &mut taken)
             {
                 turn::step_aside(&mut eager_turns).await;
             } else if handled.is_multiple_of(MESSAGES_PER_BUDGET_UNIT) {
@@ -301,6 +301,15 @@ fn serve<'a, A: Actor>(
             }
         }
     }
+}
+
+/// Whether an actor that begins to wait for messages gives up its [time slice](mod@slice).
+///
+/// It keeps the slice after its first messages. A spawner that makes a single call often continues immediately, while
+/// another thread handles the actor's exit.
+#[inline]
+fn gives_up_slice(mailbox: &AnyMailbox, has_waited: &mut bool) -> bool {
+    (std::mem::replace(has_waited, true) || mailbox.handled() == 0) && !turn::is_worth_a_thread()
 }
 
 /// Whether the actor's turn is over, and it would not wait for a message anyway.
@@ -379,25 +388,58 @@ enum Next<M> {
     Wait,
 }
 
-/// The fast path for nearly all messages. Returns whether the first item of the batch is a message that can be handled at
-/// once, and if so records that its handler begins.
+/// The fast path for nearly all messages. If the first item of the batch is a message that can be handled at once, records
+/// that its handler begins.
 ///
 /// The message stays in the batch until it is passed to the handler. Returning it would copy it piecewise and then as a whole,
 /// which stalls the processor for longer than a small handler takes.
 #[inline]
-fn begin_first<A: Actor>(actor: &A, taken: &mut TakenMessages<'_, A>, cell: &ActorCell<A>) -> bool {
-    if !cell.mailbox.needs_attention()
-        && !taken.cx.common.checks_messages()
-        && !has_priority_items(taken.cx, &taken.postponed)
-        && let Some(Item::Message(message)) = taken.batch.front()
-        && waits_for(actor, message).is_none()
-        && !A::is_given_up(message)
+fn begin_first<A: Actor>(
+    actor: &A,
+    taken: &mut TakenMessages<'_, A>,
+    cell: &ActorCell<A>,
+) -> First {
+    if cell.mailbox.needs_attention()
+        || taken.cx.common.checks_messages()
+        || has_priority_items(taken.cx, &taken.postponed)
     {
-        cell.mailbox.note_handled();
-        cell.activity.begin(A::method_index(message));
-        return true;
+        return First::Other;
     }
-    false
+    match taken.batch.front() {
+        None => First::Empty,
+        Some(Item::Message(message))
+            if waits_for(actor, message).is_none() && !A::is_given_up(message) =>
+        {
+            cell.mailbox.note_handled();
+            cell.activity.begin(A::method_index(message));
+            First::Begun
+        }
+        Some(_) => First::Other,
+    }
+}
+
+/// What [`begin_first`] has found.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum First {
+    /// A message whose handler must run next.
+    Begun,
+    /// An empty batch, with no stop request, gate, waiting sender or priority item to attend to.
+    Empty,
+    Other,
+}
+
+/// Skips [`next`] after [`First::Empty`], since it would only repeat the checks of [`begin_first`].
+#[inline]
+fn next_after<A: Actor>(
+    first: First,
+    actor: &A,
+    taken: &mut TakenMessages<'_, A>,
+    cell: &ActorCell<A>,
+) -> Next<A::Message> {
+    if first == First::Empty {
+        return Next::Wait;
+    }
+    next(actor, taken.cx, cell, &mut taken.batch, &mut taken.postponed)
 }
 
 /// Whether there are events that a handler has scheduled to run next, or postponed messages.
@@ -407,7 +449,7 @@ fn has_priority_items<A: Actor>(cx: &mut Cx<A>, postponed: &AnyPostponed) -> boo
 }
 
 /// Takes the next item, either from the batch or from the items that have priority over it.
-#[inline]
+#[inline(never)]
 fn next<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
@@ -616,12 +658,19 @@ const COUNTED_AT_ONCE: u64 = 64;
 
 /// Adds the messages that one actor has handled to the node's counter, in batches and when the actor exits.
 struct MessageCounter<'a, A: Actor> {
-    cell: Arc<ActorCell<A>>,
+    cell: &'a ActorCell<A>,
     node: &'a Node,
     reported: u64,
 }
 
-impl<A: Actor> MessageCounter<'_, A> {
+impl<'a, A: Actor> MessageCounter<'a, A> {
+    /// Borrows the actor's record from `ending`, because handlers borrow the context mutably.
+    fn new(ending: &'a ExitReporter) -> Self {
+        let cell: &dyn Any = &*ending.cell;
+        let Some(cell) = cell.downcast_ref() else { unreachable!("it is this actor's record") };
+        Self { cell, node: &ending.node, reported: 0 }
+    }
+
     fn report(&mut self, at_least: u64) {
         let handled = self.cell.mailbox.handled();
         if handled - self.reported >= at_least {

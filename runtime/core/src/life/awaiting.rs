@@ -3,6 +3,8 @@
 //! A future does not know who awaits it. When an actor's code polls one that is not ready, the future's [`Waiting`] creates
 //! a [`Wait`], and leaves a weak reference to it on the thread. After each poll of the actor, [`collect`] moves those
 //! references to the actor's record. A wait ends when its future is dropped, so nothing has to remove it.
+//!
+//! The most frequent wait, that for a local call, begins as a [`Note`], which allocates nothing.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -32,6 +34,23 @@ thread_local! {
     static BEGUN: RefCell<Vec<(u64, Weak<Wait>)>> = const { RefCell::new(Vec::new()) };
     /// Whether `BEGUN` has entries. This is cheaper to read, because it has no destructor.
     static HAS_BEGUN: Cell<bool> = const { Cell::new(false) };
+    static POLLED: Cell<Polled> = const { Cell::new(Polled::NOBODY) };
+}
+
+/// The actor whose task a thread is polling. Serials are unique only on one node, and a process may have several.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Polled {
+    serial: u64,
+    node_address: usize,
+}
+
+impl Polled {
+    const NOBODY: Self = Self { serial: 0, node_address: 0 };
+
+    #[inline]
+    fn on_node_of(pid: &AnyPid, serial: u64) -> Self {
+        Self { serial, node_address: Arc::as_ptr(pid.home()).addr() }
+    }
 }
 
 /// One wait of an actor for another.
@@ -72,6 +91,46 @@ pub(crate) enum Awaited {
     Exit,
 }
 
+/// An actor's wait for a call to an actor of the same node. It is kept in the slot of the call's deadline, and becomes a
+/// [`Wait`] only if a sweep or a report finds it there. Nearly all calls are answered before that.
+///
+/// Reports therefore miss no wait, and a deadlock is found at most one sweep later.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Note {
+    pub(crate) actor: u64,
+    callee: u64,
+    awaited: Awaited,
+    since: coarsetime::Instant,
+}
+
+impl Note {
+    /// Returns `None` unless the task of an actor of the callee's node is running that actor's code.
+    #[inline]
+    pub(crate) fn new(callee: &AnyPid, awaited: Awaited) -> Option<Self> {
+        let actor = current_actor()?;
+        if POLLED.get() != Polled::on_node_of(callee, actor) {
+            return None;
+        }
+        let since = coarsetime::Instant::now_without_cache_update();
+        Some(Self { actor, callee: callee.serial(), awaited, since })
+    }
+
+    /// Returns `None` if the callee has exited.
+    pub(crate) fn to_wait(self, node: &Node, deadline: DeadlineKey) -> Option<Arc<Wait>> {
+        let callee = Callee::Local(node.cell(self.callee)?);
+        Some(Wait::new(self.actor, (callee, self.awaited), Some(deadline), self.since))
+    }
+}
+
+/// Adds a wait that was a [`Note`] to the record of its actor.
+pub(crate) fn attach(wait: Weak<Wait>, actor: &dyn AnyCell) {
+    let Some(activity) = actor.activity() else { return };
+    let must_be_listed = activity.add_waits(std::iter::once(wait));
+    if must_be_listed && !activity.is_built_in() {
+        deadlocks::watch(actor.core().pid());
+    }
+}
+
 /// Where the waker of a pending future is.
 #[derive(Clone, Copy)]
 pub(crate) enum WakeBy<'a> {
@@ -81,7 +140,7 @@ pub(crate) enum WakeBy<'a> {
 
 /// The part of a future that records a [`Wait`], from the first poll that finds the future pending until this is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting(Option<Arc<Wait>>);
+pub(crate) struct Waiting(pub(crate) Option<Arc<Wait>>);
 
 impl Waiting {
     /// Called whenever the future is pending. Nothing is recorded unless an actor's code is polling it.
@@ -120,22 +179,29 @@ impl Waiting {
 }
 
 impl Wait {
-    fn begin(
+    fn new(
         actor: u64,
         (callee, awaited): (Callee, Awaited),
-        wake_by: WakeBy<'_>,
-    ) -> Option<Arc<Self>> {
-        let wait = Arc::new(Self {
+        deadline: Option<DeadlineKey>,
+        since: coarsetime::Instant,
+    ) -> Arc<Self> {
+        Arc::new(Self {
             callee,
             awaited,
-            since: coarsetime::Instant::now_without_cache_update(),
+            since,
             actor,
-            deadline: if let WakeBy::Deadline(key) = wake_by { key } else { None },
+            deadline,
             waker: Mutex::default(),
             checks_count: 0.into(),
             was_polled: false.into(),
             is_reported: false.into(),
-        });
+        })
+    }
+
+    fn begin(actor: u64, what: (Callee, Awaited), wake_by: WakeBy<'_>) -> Option<Arc<Self>> {
+        let deadline = if let WakeBy::Deadline(key) = wake_by { key } else { None };
+        let since = coarsetime::Instant::now_without_cache_update();
+        let wait = Self::new(actor, what, deadline, since);
         // The thread may be exiting.
         BEGUN.try_with(|begun| begun.borrow_mut().push((actor, Arc::downgrade(&wait)))).ok()?;
         HAS_BEGUN.set(true);
@@ -221,7 +287,10 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
         turn::reset();
+        let pid = this.cell.core().pid();
+        POLLED.set(Polled::on_node_of(pid, pid.serial()));
         let polled = this.future.poll(cx);
+        POLLED.set(Polled::NOBODY);
         collect(this.cell);
         polled
     }

@@ -25,7 +25,9 @@ impl Core {
     }
 
     fn note(&self, this: u8, other: u8) {
-        if self.closing.0.fetch_or(this, Ordering::AcqRel) == other
+        // An exit is noted several times, and a load is cheaper than a write that changes nothing.
+        if self.closing.0.load(Ordering::Acquire) & this == 0
+            && self.closing.0.fetch_or(this, Ordering::AcqRel) == other
             && let Some(node) = self.pid().home().owner()
             && let Some(registry) = node.registry()
         {

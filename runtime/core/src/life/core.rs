@@ -378,6 +378,21 @@ impl Core {
         receiver
     }
 
+    /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
+    /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
+    pub(crate) fn end_if_plain(&self) -> bool {
+        let mut lifecycle = self.lifecycle.lock();
+        let is_plain = matches!(lifecycle.exit_state, ExitState::Running)
+            && self.parent.is_none()
+            && lifecycle.bonds.is_none()
+            && !lifecycle.is_listed
+            && !lifecycle.extras.is_set();
+        if is_plain {
+            lifecycle.exit_state = ExitState::Exited(ExitReason::Normal.into());
+        }
+        is_plain
+    }
+
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
     pub(crate) fn end(&self, reason: ExitReason) -> Option<ExitCleanup> {
         let mut lifecycle = self.lifecycle.lock();

@@ -47,14 +47,21 @@ impl ExitReporter {
     }
 
     /// Waits for `init`. Returns `None` if its timeout expires, or if the spawner gives up.
+    ///
+    /// If `is_sync`, the first poll either finishes `init` or only begins the wait for a handoff, so the clock is read only
+    /// after that poll. Any other `init` may use up part of its timeout in its first poll.
     pub(super) async fn wait_for<T>(
         &mut self,
         mut init: impl Future<Output = T> + Unpin,
+        is_sync: bool,
     ) -> Option<T> {
-        let mut timeout = self.timeout();
+        let mut timeout = if is_sync { None } else { Some(self.timeout()) };
         poll_fn(|task| match Pin::new(&mut init).poll(task) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
-            Poll::Pending => self.poll_timeout_or_given_up(&mut timeout, task).map(|()| None),
+            Poll::Pending => {
+                let timeout = timeout.get_or_insert_with(|| self.timeout());
+                self.poll_timeout_or_given_up(timeout, task).map(|()| None)
+            }
         })
         .await
     }
@@ -115,8 +122,16 @@ impl ExitReporter {
         later
     }
 
+    /// Reports the exit of an actor that has started.
     pub(super) fn end(&mut self, reason: ExitReason) {
-        self.report_once(reason, None);
+        // As in `report_once`, the permit is released before anybody can see the exit.
+        drop(std::mem::take(&mut self.permit));
+        if matches!(reason, ExitReason::Normal) && self.node.tear_down_if_plain(&*self.cell) {
+            self.is_reported = true;
+            self.node.counters().note_exited();
+        } else {
+            self.report_once(reason, None);
+        }
     }
 
     /// Reports the exit once, and only after the actor's tasks, and the children that exit with it, have stopped.
@@ -166,8 +181,11 @@ impl Drop for QueuedStart {
 }
 
 impl Drop for ExitReporter {
+    #[inline]
     fn drop(&mut self) {
-        self.report_once(ExitReason::Killed, None);
+        if !self.is_reported {
+            self.report_once(ExitReason::Killed, None);
+        }
     }
 }
 

@@ -66,7 +66,7 @@ impl<F: Future, G: FnMut() -> bool> Future for Last<F, G> {
 }
 
 /// Spends what is left of the task's cooperative budget.
-fn give_up(cx: &mut Context<'_>) {
+pub(super) fn give_up(cx: &mut Context<'_>) {
     if !has_budget_remaining() {
         return;
     }

@@ -486,6 +486,10 @@ impl<R> PendingCall<R> {
             let has_failed = matches!(self.state, Pending::Failed(_));
             return if has_failed { Poll::Pending } else { Poll::Ready(CallError::NoProc) };
         };
+        if self.tracking.try_note(&self.state, &mut self.deadline, timers, cx.waker()) {
+            return Poll::Pending;
+        }
+
         let polled = self.deadline.poll(timers, cx);
         if self.tracking.watches_pending()
             && let Some(error) = self.tracking.on_pending(&self.state, &self.deadline, cx.waker())
@@ -496,6 +500,16 @@ impl<R> PendingCall<R> {
             return Poll::Ready(error);
         }
         polled.map(|()| self.state.overdue())
+    }
+
+    /// This also ends a wait that is noted in the deadline's slot, although the caller may keep the future.
+    #[inline]
+    fn cancel_deadline(&mut self) {
+        if self.deadline.key().is_some()
+            && let Some(timers) = self.state.timers()
+        {
+            self.deadline.cancel(timers);
+        }
     }
 
     #[cold]
@@ -540,10 +554,14 @@ impl<R> Future for PendingCall<R> {
         this.detach = None;
         match this.poll_answer(cx) {
             Poll::Ready(Ok(reply)) => {
+                this.cancel_deadline();
                 this.tracking.on_end();
                 Poll::Ready(Ok(reply))
             }
-            Poll::Ready(Err(failed)) => this.fail(failed),
+            Poll::Ready(Err(failed)) => {
+                this.cancel_deadline();
+                this.fail(failed)
+            }
             Poll::Pending => match this.poll_deadline(cx) {
                 Poll::Ready(error) => this.fail(error.into()),
                 Poll::Pending => Poll::Pending,
@@ -559,9 +577,7 @@ impl<R> Drop for PendingCall<R> {
         } else if self.tracking.is_open() {
             self.abandon();
         }
-        if let Some(timers) = self.state.timers() {
-            self.deadline.cancel(timers);
-        }
+        self.cancel_deadline();
         match &self.state {
             // An answered call has no slot, so it need not take the lock that all callers share.
             Pending::Remote { answer, call, peer, lane, .. } if answer.is_open() => {

@@ -87,8 +87,13 @@ impl<T> Queue<T> {
         head.front().or_else(|| between.front().unwrap_or(&self.tail).front())
     }
 
+    #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.front().is_none()
+        self.tail.is_empty()
+            && self
+                .earlier
+                .as_ref()
+                .is_none_or(|earlier| earlier.head.is_empty() && earlier.between_len == 0)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -99,10 +104,16 @@ impl<T> Queue<T> {
     }
 
     /// Frees the memory of an empty queue if it has room for more than `slots` items.
+    #[inline]
     pub(crate) fn shrink(&mut self, slots: usize) {
         if self.earlier.is_some() || self.tail.capacity() > slots {
-            *self = Self::default();
+            self.free();
         }
+    }
+
+    #[cold]
+    fn free(&mut self) {
+        *self = Self::default();
     }
 
     /// Makes room in the last block, or appends a new one.
@@ -110,9 +121,14 @@ impl<T> Queue<T> {
     #[inline(never)]
     fn grow(&mut self) {
         let slots = self.tail.capacity();
+        if slots == 0 {
+            // Nearly every actor comes here, and allocating is cheaper than growing.
+            *self.tail = VecDeque::with_capacity(2);
+            return;
+        }
         if slots < Self::BLOCK_SLOTS {
             // Most queues stay short; a long one soon reaches a whole block.
-            let wanted = (4 * slots).clamp(2, Self::BLOCK_SLOTS);
+            let wanted = (4 * slots).min(Self::BLOCK_SLOTS);
             return self.tail.reserve_exact(wanted - slots);
         }
         let Earlier { head, between, between_len } = &mut **self.earlier.get_or_insert_with(|| {

@@ -17,7 +17,7 @@ use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
 use crate::node::problems::Loss;
 use crate::pid::{AnyPid, Locality, Pid};
-use crate::remote::carrier::LaneKey;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
 use crate::remote::sender::current_actor;
@@ -78,41 +78,60 @@ impl<A: Actor> Pid<A> {
 
 impl<A: Actor> Locality<A> {
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        let message = &mut Typed::<A>::new(message);
-        match self {
-            Self::Local(cell) => cast_wait_local(&**cell, message).await,
-            Self::Remote(any) => cast_wait_remote(any, message).await,
-        }
+        consume_budget().await;
+        // Nearly all casts find room. The wait is boxed, so that the others neither build nor hold its future.
+        let waiting = match self {
+            Self::Local(cell) => match cell.try_push(message) {
+                Ok(()) => return Ok(()),
+                Err(message) => cast_wait_local(&**cell, Box::new(Typed::<A>::new(message))),
+            },
+            Self::Remote(any) => {
+                let message = Typed::<A>::new(message);
+                match cast_remote(any, &message) {
+                    Err(CastError::Overloaded) => cast_wait_remote(any, Box::new(message)),
+                    sent => return sent,
+                }
+            }
+        };
+        waiting.await
     }
 }
 
-async fn cast_wait_local(
+#[cold]
+fn cast_wait_local(
     cell: &dyn ActorRecord,
-    message: &mut dyn AnyMessage,
-) -> Result<(), CastError> {
-    consume_budget().await;
-    let (called, pid) = (message.called(), cell.core().pid());
-    let shared = || pid.home().local_cell(pid.serial());
-    let receiver = || shared().map_or_else(|| Callee::Remote(pid.clone()), Callee::Local);
-    let is_pushed =
-        wait_for_room(pin!(cell.push_when_room(message)), called, receiver, shared).await?;
-    is_pushed.then_some(()).ok_or(CastError::NoProc)
+    mut message: Box<dyn AnyMessage>,
+) -> BoxFuture<'_, Result<(), CastError>> {
+    Box::pin(async move {
+        let (called, pid) = (message.called(), cell.core().pid());
+        let shared = || pid.home().local_cell(pid.serial());
+        let receiver = || shared().map_or_else(|| Callee::Remote(pid.clone()), Callee::Local);
+        let pushing = pin!(cell.push_when_room(&mut *message));
+        let is_pushed = wait_for_room(pushing, called, receiver, shared).await?;
+        is_pushed.then_some(()).ok_or(CastError::NoProc)
+    })
 }
 
-async fn cast_wait_remote(to: &AnyPid, message: &mut dyn AnyMessage) -> Result<(), CastError> {
-    consume_budget().await;
-    let called = message.called();
-    let sending = pin!(async move {
-        loop {
-            match cast_remote(to, message) {
-                Err(CastError::Overloaded) => {}
-                sent => return sent,
+/// Waits for room for a cast that was refused with `Overloaded`, and sends it.
+#[cold]
+fn cast_wait_remote(
+    to: &AnyPid,
+    message: Box<dyn AnyMessage>,
+) -> BoxFuture<'_, Result<(), CastError>> {
+    Box::pin(async move {
+        let called = message.called();
+        let sending = pin!(async move {
+            loop {
+                let method = message.identify()?;
+                to.home().ready(ReceiverKey::of_actor(to.serial()), method.key).await;
+                match cast_remote(to, &*message) {
+                    Err(CastError::Overloaded) => {}
+                    sent => return sent,
+                }
             }
-            let method = message.identify()?;
-            to.home().ready(ReceiverKey::of_actor(to.serial()), method.key).await;
-        }
-    });
-    wait_for_room(sending, called, || Callee::Remote(to.clone()), || None).await?
+        });
+        wait_for_room(sending, called, || Callee::Remote(to.clone()), || None).await?
+    })
 }
 
 /// Awaits `room` for a cast to `receiver`, and records the wait. `full` returns the receiver if it is local and its

@@ -234,16 +234,38 @@ impl Node {
         // The cell must not be removed earlier, because monitoring an actor that is not found yields a `Down` at once.
         self.0.cells.remove(&pid.serial());
         let ExitCleanup { reason, farewell, .. } = end;
-        let node = self.name();
-        let kind = cell.core().type_name();
-        tracing::debug!(%node, %pid, kind, %reason, "actor exited");
-        self.platform().note_exit(kind, &reason);
+        self.log_exit(cell.core(), &reason);
+        self.platform().note_exit(cell.core().type_name(), &reason);
         if let Some(farewell) = farewell {
             self.notify_bonds(cell, lane, farewell, &reason);
         }
         // This comes last, so that observers of the exit find the name free, the mailbox closed and the signals sent.
         cell.core().notify_exit_waiters(&reason);
         true
+    }
+
+    /// The short path of [`Node::tear_down`] for a `Normal` exit. Returns `false`, and does nothing, unless the actor is
+    /// [plain](Core::end_if_plain).
+    ///
+    /// It skips names, services, the parent and bonds, which such an actor lacks, and the journal and the simulator, which
+    /// ignore a `Normal` exit.
+    pub(crate) fn tear_down_if_plain(&self, cell: &dyn AnyCell) -> bool {
+        let core = cell.core();
+        if !core.end_if_plain() {
+            return false;
+        }
+
+        let reason = const { &ExitReason::Normal };
+        report_discarded(cell, cell.close_mailbox(), reason);
+        self.0.cells.remove(&core.pid().serial());
+        self.log_exit(core, reason);
+        // A waiter may have been added meanwhile, for example by a call that was discarded above.
+        core.notify_exit_waiters(reason);
+        true
+    }
+
+    fn log_exit(&self, actor: &Core, reason: &ExitReason) {
+        tracing::debug!(node = %self.name(), pid = %actor.pid(), kind = actor.type_name(), %reason, "actor exited");
     }
 
     /// Notifies the other side of each of an actor's links and monitors that the actor has exited.

@@ -150,6 +150,7 @@ impl Node {
     /// Visits each actor of this node, in no particular order. No lock is held while `visit` runs.
     #[doc(hidden)]
     pub fn each_actor(&self, mut visit: impl FnMut(Seen<'_>)) {
+        self.record_noted_waits();
         let mut actors = Vec::new();
         self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
         for cell in actors {
@@ -160,6 +161,7 @@ impl Node {
     /// Visits one actor of this node, if it exists.
     #[doc(hidden)]
     pub fn visit_actor<T>(&self, serial: u64, visit: impl FnOnce(Seen<'_>) -> T) -> Option<T> {
+        self.record_noted_waits();
         self.cell(serial).filter(|cell| cell.is_actor()).map(|cell| visit(self.see(&cell)))
     }
 

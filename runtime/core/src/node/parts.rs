@@ -160,6 +160,7 @@ impl NodeParts {
                 system: OnceLock::new(),
             })
         }));
+        node.attach_timers();
         node.release_on_runtime_drop();
         if cfg!(panic = "abort") {
             tracing::warn!(

@@ -12,7 +12,7 @@ mod wake_batch;
 mod wheel;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -28,8 +28,10 @@ pub(crate) use wheel::TimerKey;
 use wheel::Wheel;
 
 use crate::actor::timing::{self, TimerRef};
+use crate::life::awaiting;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
+use crate::node::per_thread::NodeHandle;
 use crate::panics::{discard, wake};
 use crate::platform::Platform;
 
@@ -64,6 +66,7 @@ struct Shared {
     deferred: DeferredWakes,
     set: Mutex<Pending>,
     earlier: Notify,
+    node: OnceLock<Weak<NodeHandle>>,
 }
 
 #[derive(Default)]
@@ -79,6 +82,7 @@ impl Timers {
             deferred: DeferredWakes::default(),
             set: Mutex::default(),
             earlier: Notify::new(),
+            node: OnceLock::new(),
         };
         Self { shared: Arc::new(shared), platform, ticker: OnceLock::new() }
     }
@@ -149,6 +153,9 @@ async fn drive(shared: Arc<Shared>) {
             let is_sweep = sweep_at.is_none_or(|at| at <= now);
             if is_sweep {
                 shared.deferred.wake_all();
+                if let Some(node) = shared.node.get().and_then(Weak::upgrade) {
+                    Node(node).record_noted_waits();
+                }
             }
             let ticks = now.saturating_duration_since(shared.epoch).as_millis();
             let mut set = shared.set.lock();
@@ -192,6 +199,27 @@ impl fmt::Debug for Shared {
 }
 
 impl Node {
+    /// Lets the sweeps call [`Node::record_noted_waits`].
+    pub(super) fn attach_timers(&self) {
+        self.timers().shared.node.get_or_init(|| Arc::downgrade(self.original()));
+    }
+
+    /// Adds the waits that are only [noted](awaiting::Note) to the records of their actors.
+    ///
+    /// No actor's record is freed under the lock: a call holds its callee for as long as it has a slot, and the waiting
+    /// actors are dropped afterwards.
+    pub(crate) fn record_noted_waits(&self) {
+        let mut recorded = Vec::new();
+        self.timers().shared.set.lock().waits.record_notes(&mut |slot, note| {
+            let wait = note.to_wait(self, DeadlineKey::Wait(slot))?;
+            recorded.push((Arc::downgrade(&wait), self.cell(note.actor)?));
+            Some(wait)
+        });
+        for (wait, actor) in recorded {
+            awaiting::attach(wait, &*actor);
+        }
+    }
+
     pub(crate) fn set_timer(&self, at: Instant, ring: TimerAction) -> TimerKey {
         self.timers().set(at, ring)
     }

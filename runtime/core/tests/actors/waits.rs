@@ -240,6 +240,28 @@ async fn a_call_that_was_polled_and_then_stored_is_not_part_of_a_cycle() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_call_is_no_wait_after_its_answer_or_in_another_task() {
+    let node = node("a@h");
+    let [caller, callee] = [runner(&node).await, runner(&node).await];
+    callee.run(job(async { sleep(2 * SOON).await })).unwrap();
+    let to = callee.clone();
+    let calling = async move {
+        let mut passed = to.later().timeout(HOUR).into_future();
+        assert!(poll_fn(|cx| Poll::Ready(Pin::new(&mut passed).poll(cx))).await.is_pending());
+        tokio::spawn(passed);
+        let mut kept = to.total().timeout(HOUR).into_future();
+        (&mut kept).await.unwrap();
+        sleep(HOUR).await;
+    };
+    caller.run(job(calling)).unwrap();
+
+    sleep(Duration::from_millis(1)).await;
+    assert_eq!(waits_of(&node, &caller), [format!("{callee} total")]);
+    sleep(3 * SOON).await;
+    assert_eq!(waits_of(&node, &caller), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_long_chain_of_waits_is_no_problem() {
     let node = node("a@h");
     let [first, second, last] = [runner(&node).await, runner(&node).await, runner(&node).await];

@@ -83,7 +83,19 @@ impl<A: Actor> ActorCell<A> {
         self
     }
 
+    #[inline]
     pub(crate) fn push(&self, message: A::Message) -> Result<(), CastError> {
+        self.try_push(message).or_else(|message| self.push_slow_path(message))
+    }
+
+    /// Like [`Mailbox::try_push`], but also returns the message if it may need a trace context.
+    #[inline]
+    pub(crate) fn try_push(&self, message: A::Message) -> Result<(), A::Message> {
+        if trace::is_wanted() { Err(message) } else { self.mailbox.try_push(message) }
+    }
+
+    #[inline(never)]
+    fn push_slow_path(&self, message: A::Message) -> Result<(), CastError> {
         match self.offer(message, 0) {
             Ok(()) => Ok(()),
             Err(refused) => Err(self.refused(refused)),

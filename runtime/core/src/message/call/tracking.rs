@@ -8,13 +8,13 @@ use super::Pending;
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::activity::Activity;
-use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
-use crate::life::cell::ActorCell;
+use crate::life::awaiting::{Awaited, Callee, Note, Waiting, WakeBy};
+use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::Core;
 use crate::message::mailbox::AnyMailbox;
 use crate::node::Node;
 use crate::node::problems::Problem;
-use crate::node::timers::Deadline;
+use crate::node::timers::{Deadline, Timers};
 use crate::node::timings::{MethodTimings, Sample, Timing, TypeTimings};
 use crate::pid::AnyPid;
 use crate::remote::sender::current_actor;
@@ -52,13 +52,15 @@ pub(crate) enum Recorded {
 
 /// The part of a [`PendingCall`](super::PendingCall) that this module uses.
 ///
-/// A call that is not sampled, succeeds, and is made outside of an actor reads only `extras` and `recorded`.
+/// A call that is not sampled, succeeds, and is made outside of an actor allocates nothing here.
 #[derive(Debug)]
 pub(crate) struct Tracking {
     timings: fn(&Node) -> TypeTimings,
     extras: Option<Box<Extras>>,
     method: u32,
     recorded: Recorded,
+    /// Whether the slot of the call's deadline holds its wait. See [`Note`].
+    is_noted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -154,7 +156,13 @@ impl<'a> Failure<'a> {
 impl Tracking {
     #[inline]
     pub(crate) const fn new(method: CalledMethod, recorded: Recorded) -> Self {
-        Self { timings: method.timings, extras: None, method: method.index as u32, recorded }
+        Self {
+            timings: method.timings,
+            extras: None,
+            method: method.index as u32,
+            recorded,
+            is_noted: false,
+        }
     }
 
     /// Begins to track a call to a local actor. `is_awaited` is `false` if the caller uses `send`.
@@ -232,6 +240,49 @@ impl Tracking {
     #[inline]
     pub(super) fn watches_pending(&self) -> bool {
         self.extras.is_some() || current_actor().is_some()
+    }
+
+    /// The short path for the first poll of an actor's local call: sets the deadline, with a [`Note`] of the wait. If this
+    /// returns `false`, the caller must poll the deadline and call [`Tracking::on_pending`].
+    #[inline]
+    pub(super) fn try_note<R>(
+        &mut self,
+        state: &Pending<R>,
+        deadline: &mut Deadline,
+        timers: &Timers,
+        waker: &Waker,
+    ) -> bool {
+        if self.is_noted {
+            self.take_over_note(deadline, timers);
+        } else if let Pending::Local { callee, .. } = state
+            && current_actor().is_some()
+        {
+            self.is_noted = deadline.begin_noted(timers, waker, || self.note(&**callee));
+        }
+        self.is_noted
+    }
+
+    /// Returns `None` if the wait is not recorded, or if the actor may be calling itself.
+    #[inline]
+    fn note(&self, callee: &dyn AnyCell) -> Option<Note> {
+        let extras = self.extras.as_deref();
+        if self.recorded == Recorded::Nothing
+            || extras.is_some_and(|extras| extras.self_call.is_some())
+        {
+            return None;
+        }
+        let position = extras.and_then(|extras| extras.position);
+        Note::new(callee.core().pid(), Awaited::Call { method: self.method(), position })
+    }
+
+    /// From its second poll on, a call holds its wait itself, because another task may be polling it. A note that no sweep
+    /// has seen is dropped, so that wait begins anew.
+    #[inline(never)]
+    fn take_over_note(&mut self, deadline: &Deadline, timers: &Timers) {
+        self.is_noted = false;
+        if let Some(wait) = deadline.take_noted(timers) {
+            self.extras.get_or_insert_default().waiting = Waiting(Some(wait));
+        }
     }
 
     /// Called when a poll finds the call not ready. Returns an error if the call must fail.

@@ -6,7 +6,6 @@ use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
-use crate::reason::ExitReason;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
 #[repr(C)]
@@ -106,7 +105,7 @@ impl State {
     /// Called when the actor asks for its next batch, which is the whole queue. Returns the exit reason if the actor
     /// must exit now.
     #[cold]
-    pub(super) fn take_exit_reason(&mut self, has_queued: bool) -> Option<ExitReason> {
+    pub(super) fn take_exit_reason(&mut self, has_queued: bool) -> Option<SmallReason> {
         match std::mem::replace(&mut self.stop_request, StopRequest::No) {
             StopRequest::No => None,
             StopRequest::WhenDone(reason) if has_queued => {
@@ -115,9 +114,9 @@ impl State {
             }
             StopRequest::WhenDone(reason) | StopRequest::AfterBatch(reason) => {
                 self.is_drained = true;
-                Some(reason.to_reason())
+                Some(reason)
             }
-            StopRequest::Now(reason) => Some(reason.to_reason()),
+            StopRequest::Now(reason) => Some(reason),
         }
     }
 

@@ -11,6 +11,7 @@ use super::state::{Locked, State, StopRequest};
 use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 use super::waiting::Wakeups;
 use super::{AnyMailbox, Arrival, Dropped, Item, Overflow, Refused, Shared, Verdict};
+use crate::lazy::SmallReason;
 use crate::message::queue::Queue;
 use crate::message::trace::TraceContext;
 use crate::reason::ExitReason;
@@ -83,6 +84,23 @@ impl<M: Send + 'static> Mailbox<M> {
         Ok(None)
     }
 
+    /// Appends an untraced local message if there is known to be room. Otherwise returns the message, for a path that
+    /// recounts the room, applies the overflow policy or waits in turn.
+    ///
+    /// Guards need no check here, because `next_check_at` is 0 while any method is full.
+    #[inline]
+    pub(crate) fn try_push(&self, message: M) -> Result<(), M> {
+        let locked = match self.shared.locked.try_lock() {
+            Some(locked) => locked,
+            None => self.lock_contended(),
+        };
+        if locked.state.is_shut || locked.state.pushed >= locked.state.next_check_at {
+            return Err(message);
+        }
+        self.append(locked, Item::Message(message));
+        Ok(())
+    }
+
     /// Applies the overflow policy.
     ///
     /// This is a separate function, because copying a result that may hold a message would slow down every other push.
@@ -145,34 +163,78 @@ impl<M: Send + 'static> Mailbox<M> {
     /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
     /// actor has to stop.
     ///
-    /// Only the actor's own task calls this. It is cancel safe, because nothing is taken until the future completes.
+    /// Only the actor's own task calls this.
+    #[inline]
+    pub(crate) fn poll_take(
+        &self,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let mut locked = self.shared.locked.lock();
+        let Locked { state, queue } = &mut *locked;
+        if state.pressure.is_set() || !matches!(state.stop_request, StopRequest::No) {
+            return self.take_slow_path(locked, batch, task);
+        }
+
+        // `pressure` holds the sizes of remote messages and the waiting senders, so there are none of either.
+        let is_ready = !queue.is_empty();
+        self.note_taken(state, is_ready, task);
+        Self::swap_or_shrink(is_ready, queue, batch)
+    }
+
+    /// Awaits [`Mailbox::poll_take`]. It is cancel safe, because nothing is taken until the future completes.
     pub(crate) fn take(
         &self,
         batch: &mut Queue<Item<M>>,
     ) -> impl Future<Output = Result<(), ExitReason>> {
-        poll_fn(move |task| {
-            let mut locked = self.shared.locked.lock();
-            let Locked { state, queue } = &mut *locked;
-            let is_ready = !queue.is_empty();
-            if !matches!(state.stop_request, StopRequest::No)
-                && let Some(reason) = state.take_exit_reason(is_ready)
-            {
-                state.closed = true;
-                return Poll::Ready(Err(reason));
-            }
-            let wakeups = self.note_taken(state, is_ready, task);
-            if is_ready {
-                std::mem::swap(queue, batch);
-            } else {
-                queue.shrink(IDLE_SLOTS_MAX);
-                batch.shrink(IDLE_SLOTS_MAX);
-            }
-            drop(locked);
-            if let Some(wakeups) = wakeups {
-                wakeups.wake(self);
-            }
-            if is_ready { Poll::Ready(Ok(())) } else { Poll::Pending }
-        })
+        poll_fn(move |task| self.poll_take(batch, task).map_err(|reason| reason.to_reason()))
+    }
+
+    /// The slow path of [`Mailbox::poll_take`], for a stop request and for senders that may be waiting.
+    #[inline(never)]
+    fn take_slow_path(
+        &self,
+        mut locked: Guard<'_, M>,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let Locked { state, queue } = &mut *locked;
+        let is_ready = !queue.is_empty();
+        if !matches!(state.stop_request, StopRequest::No)
+            && let Some(reason) = state.take_exit_reason(is_ready)
+        {
+            state.closed = true;
+            return Poll::Ready(Err(reason));
+        }
+
+        if state.pressure.is_set() {
+            state.pressure.batch_bytes_each = state.queue_bytes_each();
+            state.pressure.queue_bytes = 0;
+        }
+        self.note_taken(state, is_ready, task);
+        let has_waiters = !state.pressure.waiting.is_empty();
+        let wakeups = has_waiters.then(|| self.take_waiters_for_batch(state));
+        let taken = Self::swap_or_shrink(is_ready, queue, batch);
+        drop(locked);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
+        }
+        taken
+    }
+
+    #[inline]
+    fn swap_or_shrink(
+        is_ready: bool,
+        queue: &mut Queue<Item<M>>,
+        batch: &mut Queue<Item<M>>,
+    ) -> Poll<Result<(), SmallReason>> {
+        if is_ready {
+            std::mem::swap(queue, batch);
+            return Poll::Ready(Ok(()));
+        }
+        queue.shrink(IDLE_SLOTS_MAX);
+        batch.shrink(IDLE_SLOTS_MAX);
+        Poll::Pending
     }
 
     /// Refuses all further messages and events, and passes the queued ones to `take`, unless there are none. Returns how many
@@ -227,18 +289,13 @@ impl AnyMailbox {
 
     /// Records that the actor takes the queue, or begins to wait because that is empty.
     #[inline]
-    fn note_taken(&self, state: &mut State, is_ready: bool, task: &Context<'_>) -> Option<Wakeups> {
-        if state.pressure.is_set() {
-            state.pressure.batch_bytes_each = state.queue_bytes_each();
-            state.pressure.queue_bytes = 0;
-        }
+    fn note_taken(&self, state: &mut State, is_ready: bool, task: &Context<'_>) {
         state.batch_queued_at = state.queued_at;
         state.taken = state.pushed;
         state.is_actor_waiting = !is_ready;
         if !is_ready {
             self.waker.get_or_init(|| task.waker().clone());
         }
-        (!state.pressure.waiting.is_empty()).then(|| self.take_waiters_for_batch(state))
     }
 
     /// Returns how many accepted messages the actor has not begun, and the senders that wait.

@@ -10,8 +10,9 @@ use std::time::Duration;
 use pin_project_lite::pin_project;
 use tokio::time::Instant;
 
-use super::waits::WAIT_MIN;
+use super::waits::{Caller, WAIT_MIN};
 use super::{TimerAction, TimerKey, Timers, saturating_add};
+use crate::life::awaiting::{Note, Wait};
 use crate::node::Node;
 
 /// A deadline may fire late by its timeout divided by this number, and by at most 64 ms. The slack lets consecutive
@@ -98,6 +99,35 @@ impl Deadline {
         };
         self.set = Some(key);
         Poll::Pending
+    }
+
+    /// Replaces the first poll, and keeps a note in the deadline's slot. Returns `false`, and does nothing, if the deadline
+    /// was polled before, if it has no slot because it is short or fixed, or if `note` returns `None`.
+    #[inline]
+    pub(crate) fn begin_noted(
+        &mut self,
+        timers: &Timers,
+        waker: &Waker,
+        note: impl FnOnce() -> Option<Note>,
+    ) -> bool {
+        let (When::AfterFirstPoll(timeout), None) = (&self.when, &self.set) else { return false };
+        let Some(caller) = note().map(Caller::Noted) else { return false };
+        let waker = waker.clone();
+        let (slot, is_first) = timers.shared.set.lock().waits.begin_for(caller, *timeout, waker);
+        if is_first {
+            timers.wake_task();
+        }
+        self.set = Some(DeadlineKey::Wait(slot));
+        true
+    }
+
+    /// Removes the note. Returns the wait that it has become, if any.
+    pub(crate) fn take_noted(&self, timers: &Timers) -> Option<Arc<Wait>> {
+        let Some(DeadlineKey::Wait(slot)) = self.set else { return None };
+        match timers.shared.set.lock().waits.take_caller(slot)? {
+            Caller::Recorded(wait) => Some(wait),
+            Caller::Unknown | Caller::Noted(_) => None,
+        }
     }
 
     /// Returns `None` before the first poll.

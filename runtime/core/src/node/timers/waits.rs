@@ -4,11 +4,14 @@
 //! of each new wait, and wakes the tasks whose wait has expired. A wait therefore expires at most two sweeps late, and
 //! never early.
 
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
 use slab::Slab;
 use tokio::time::Instant;
+
+use crate::life::awaiting::{self, Note};
 
 /// The time between two sweeps.
 pub(super) const SWEEP: Duration = Duration::from_millis(64);
@@ -29,13 +32,51 @@ struct Wait {
     timeout: Duration,
     /// When the wait expires, or `None` until the first sweep.
     expires_at: Option<Instant>,
+    caller: Caller,
+}
+
+/// What is known here about the actor that waits.
+#[derive(Debug)]
+pub(super) enum Caller {
+    /// No actor waits, or the future records its wait itself.
+    Unknown,
+    Noted(Note),
+    /// The note has become this wait, which ends when the slot is freed.
+    Recorded(Arc<awaiting::Wait>),
 }
 
 impl Waits {
     /// Begins a wait. Returns its slot, and whether the timer task must start sweeping.
     pub(super) fn begin(&mut self, timeout: Duration, waker: Waker) -> (usize, bool) {
-        let slot = self.slots.insert(Wait { waker, timeout, expires_at: None });
+        self.begin_for(Caller::Unknown, timeout, waker)
+    }
+
+    /// Like [`Waits::begin`], and keeps `caller` in the slot.
+    #[inline]
+    pub(super) fn begin_for(
+        &mut self,
+        caller: Caller,
+        timeout: Duration,
+        waker: Waker,
+    ) -> (usize, bool) {
+        let slot = self.slots.insert(Wait { waker, timeout, expires_at: None, caller });
         (slot, !std::mem::replace(&mut self.is_sweeping, true))
+    }
+
+    pub(super) fn take_caller(&mut self, slot: usize) -> Option<Caller> {
+        Some(std::mem::replace(&mut self.slots.get_mut(slot)?.caller, Caller::Unknown))
+    }
+
+    /// Replaces each note with the wait that `record` makes of it.
+    pub(super) fn record_notes(
+        &mut self,
+        record: &mut dyn FnMut(usize, Note) -> Option<Arc<awaiting::Wait>>,
+    ) {
+        for (slot, Wait { caller, .. }) in &mut self.slots {
+            if let Caller::Noted(note) = caller {
+                *caller = record(slot, *note).map_or(Caller::Unknown, Caller::Recorded);
+            }
+        }
     }
 
     /// Updates the waker of a wait. Returns its expiry, if a sweep has computed it.
