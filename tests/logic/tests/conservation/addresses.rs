@@ -1,0 +1,178 @@
+//! The kinds of address, and how the worker is started behind each.
+
+use starlings::prelude::*;
+use starlings::supervision::{Backoff, Shutdown};
+use starlings_fixtures::{DEADLINE, ms, secs, supervise};
+
+use crate::case::{Case, Nodes};
+use crate::events::Event;
+use crate::worker::Worker;
+
+/// The worker's name, child id, kind and key.
+pub(crate) const NAME: &str = "worker";
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Address {
+    Pid,
+    LocalName,
+    Child,
+    /// A child whose supervisor and senders are on another node.
+    PlacedChild,
+    OwnedChild,
+    ClusterName,
+    Key,
+}
+
+/// A worker that has been started on the home node.
+pub(crate) struct Deployment {
+    /// One for each node that can use the address.
+    pub(crate) routes: Vec<Route>,
+    pub(crate) supervisor: Option<Pid<Supervisor>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Route {
+    pub(crate) from: Node,
+    pub(crate) to: Target,
+}
+
+#[derive(Clone)]
+pub(crate) enum Target {
+    Pid(Pid<Worker>),
+    Ref(Ref<Worker>),
+}
+
+/// Evaluates an expression with the pid or the `Ref` of a [`Target`], whose methods have the same names.
+macro_rules! through {
+    ($target:expr, |$worker:ident| $body:expr) => {
+        match $target {
+            $crate::addresses::Target::Pid($worker) => $body,
+            $crate::addresses::Target::Ref($worker) => $body,
+        }
+    };
+}
+pub(crate) use through;
+
+impl Address {
+    pub(crate) const ALL: &[Self] = &[
+        Self::Pid,
+        Self::LocalName,
+        Self::Child,
+        Self::PlacedChild,
+        Self::OwnedChild,
+        Self::ClusterName,
+        Self::Key,
+    ];
+
+    pub(crate) fn node_names(self) -> &'static [&'static str] {
+        match self {
+            Self::LocalName | Self::Child | Self::OwnedChild => &["home"],
+            Self::Pid | Self::PlacedChild => &["home", "other"],
+            Self::ClusterName | Self::Key => &["home", "other", "third"],
+        }
+    }
+
+    /// Whether an instance passes its mailbox on to the next one, which may run on another node.
+    pub(crate) fn passes_mailbox_on(self) -> bool {
+        matches!(self, Self::ClusterName | Self::Key)
+    }
+}
+
+impl Deployment {
+    pub(crate) async fn start(case: Case, nodes: &Nodes) -> Self {
+        let home = nodes.home();
+        let child = with_options(case, spec::<Worker>(()));
+        let route = |from: &Node, to| Route { from: from.clone(), to: Target::Ref(to) };
+        match case.address {
+            Address::Pid => {
+                let pid = home.spawn::<Worker>(()).timeout(DEADLINE).await.unwrap();
+                let route = |from: &Node| Route {
+                    from: from.clone(),
+                    to: Target::Pid(from.pid(pid.any())),
+                };
+                Self { routes: nodes.0.iter().map(route).collect(), supervisor: None }
+            }
+            Address::LocalName => {
+                let routes = vec![route(home, home.get(NAME))];
+                Self::supervised(case, home, child.name(NAME), routes).await
+            }
+            Address::Child => {
+                let (child, worker) = child.with_ref(home);
+                Self::supervised(case, home, child, vec![route(home, worker)]).await
+            }
+            Address::PlacedChild => {
+                let other = nodes.other();
+                let child = spec_on::<Worker>(Placement::FirstOf(vec![home.name().clone()]), ());
+                let (child, worker) = with_options(case, child).with_ref(other);
+                Self::supervised(case, other, child, vec![route(other, worker)]).await
+            }
+            Address::OwnedChild => {
+                let owner = home.spawn::<Owner>(case).timeout(DEADLINE).await.unwrap();
+                let worker = owner.worker().timeout(DEADLINE).await.unwrap();
+                Self { routes: vec![route(home, worker)], supervisor: None }
+            }
+            Address::ClusterName => {
+                let routes = nodes.0.iter().map(|from| route(from, from.names().get(NAME)));
+                Self::supervised(case, home, movable(case), routes.collect()).await
+            }
+            Address::Key => {
+                let routes = nodes.0.iter().map(|from| route(from, from.keyed(NAME).get(NAME)));
+                Self::supervised(case, home, movable(case), routes.collect()).await
+            }
+        }
+    }
+
+    /// Returns the pid of the current instance.
+    pub(crate) async fn instance(&self) -> Pid<Worker> {
+        match &self.routes[0].to {
+            Target::Pid(pid) => pid.clone(),
+            Target::Ref(worker) => worker.pid().await.unwrap(),
+        }
+    }
+
+    async fn supervised(case: Case, node: &Node, child: ChildSpec, routes: Vec<Route>) -> Self {
+        let mut supervisor = Supervisor::one_for_one().child(child);
+        if case.event == Event::GivingUp {
+            supervisor = supervisor.intensity(5, DEADLINE);
+        }
+        Self { routes, supervisor: Some(supervisor.start(node).await.unwrap()) }
+    }
+}
+
+/// Lets a further node run the singleton or the key.
+pub(crate) async fn add_standby(case: Case, node: &Node) {
+    supervise(node, movable(case)).await;
+}
+
+fn movable(case: Case) -> ChildSpec {
+    if case.address == Address::Key {
+        // A single shard is never rebalanced, so the key moves only when an event moves it.
+        let limit = case.clock.step_limit();
+        Keyed::<Worker>::by(|_| ()).shards(1).start_timeout(limit).shutdown(limit).into_child(NAME)
+    } else {
+        with_options(case, spec::<Worker>(())).cluster_name(NAME)
+    }
+}
+
+fn with_options(case: Case, child: ChildSpec) -> ChildSpec {
+    let limit = case.clock.step_limit();
+    child
+        .id(NAME)
+        .backoff(Backoff::new(ms(5), secs(4)))
+        .start_timeout(limit)
+        .shutdown(Shutdown::After(limit))
+}
+
+struct Owner(Ref<Worker>);
+
+#[actor]
+impl Owner {
+    async fn init(case: Case, cx: &mut Cx<Self>) -> Self {
+        Self(cx.child::<Worker>((), |child| with_options(case, child)).await.unwrap())
+    }
+
+    #[call]
+    fn worker(&self) -> Ref<Worker> {
+        self.0.clone()
+    }
+}
