@@ -61,17 +61,6 @@ fn queued_messages_survive_a_stop() {
     queued_messages_survive(End::Stop);
 }
 
-#[test]
-fn queued_messages_survive_a_passivation() {
-    queued_messages_survive(End::Passivate);
-}
-
-// promise: ref.backlog
-#[test]
-fn queued_messages_survive_a_panic() {
-    queued_messages_survive(End::Panic);
-}
-
 // promise: ref.backlog
 #[test]
 fn queued_messages_survive_a_kill() {

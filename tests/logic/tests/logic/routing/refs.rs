@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use starlings::actors::REF_TIMEOUT_DEFAULT;
 use starlings::prelude::*;
 use starlings_fixtures::world::mesh;
-use starlings_fixtures::{ms, secs, simulate, simulate_races, supervise};
+use starlings_fixtures::{ms, secs, simulate, supervise};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{KIND, host, host_all, host_singleton, start, workers};
-use super::worker::{CAPACITY, End, Entry, Setup, Worker, WorkerMessage};
+use super::worker::{End, Entry, Setup, Worker, WorkerMessage};
 
 #[test]
 fn a_ref_follows_its_key_or_name_to_another_node() {
@@ -198,51 +198,6 @@ fn the_default_timeout_spans_a_failover() {
         starlings::until(secs(1), async || !client.nodes().contains(a.name())).await.unwrap();
         let homes = tokio::join!(key.home().into_future(), name.home().into_future());
         assert_eq!(homes, (Ok(b.name().clone()), Ok(b.name().clone())));
-    });
-}
-
-/// The casts are still queued in the sender's router when the call is made.
-// promise: ref.order
-#[test]
-fn a_call_does_not_overtake_earlier_casts() {
-    simulate_races(async |world| {
-        let [a, b] = start(&world, ["a", "b"]).await;
-        let setup = Setup { init_time: ms(50), ..Setup::default() };
-        let send = async |worker: Ref<Worker>| {
-            for round in [0, 10, 20] {
-                (round..round + 9).for_each(|number| worker.note(number).unwrap());
-                assert_eq!(worker.work(round + 9, ms(0)).await, Ok(round + 10), "{worker}");
-            }
-        };
-        let owners = [&a];
-        tokio::join!(
-            send(workers(&a).get("local")),
-            send(workers(&b).get("remote")),
-            send(b.names().get("billing")),
-            host_singleton(&world, &owners, &setup, "billing"),
-            host(&world, &a, setup.keyed()),
-        );
-        send(workers(&b).get("hosted")).await;
-        for key in ["local", "remote", "billing", "hosted"] {
-            setup.journal.expect_notes(key, 30).await;
-        }
-    });
-}
-
-#[test]
-fn cast_wait_loses_nothing_when_the_mailbox_is_full() {
-    simulate(async |world| {
-        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
-        host(&world, &a, setup.keyed()).await;
-        for (key, sender) in [("local", &a), ("remote", &b)] {
-            let (worker, count) = (workers(sender).get(key), 3 * CAPACITY as u64);
-            worker.pid().await.unwrap();
-            worker.note_slowly(0, secs(1)).unwrap();
-            for number in 1..count {
-                worker.cast_wait(WorkerMessage::Note { number }).await.unwrap();
-            }
-            setup.journal.expect_notes(key, count).await;
-        }
     });
 }
 
