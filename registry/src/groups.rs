@@ -16,11 +16,9 @@ use std::sync::{Arc, OnceLock};
 use dashmap::DashMap;
 use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::check_of;
+use starlings_runtime::service::{Broadcast, Problem};
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
-    encode_cast,
 };
 use tokio::task::coop::consume_budget;
 
@@ -371,12 +369,12 @@ impl Groups {
         message: &A::Message,
     ) -> Result<usize, CastError> {
         let key = Key::new(group).map_err(|error| CastError::BadMessage(error.to_string()))?;
-        let (method, payload) = encode_cast::<A>(message)?;
+        let Broadcast { key: method, check, payload } = Broadcast::of::<A>(self.0.node(), message)?;
         let cast = fanout::Cast {
             scope: &self.0.effects().scope,
             group: &key,
             method,
-            check: check_of::<A>(message),
+            check,
             payload: &payload,
         };
         let members = self.snapshot(group);

@@ -240,7 +240,8 @@ impl Schemas {
         for interface in &self.interfaces {
             for operation in &interface.operations {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;
-                changes.extend(messages::compare(locked.remove(&entry.label).as_ref(), &entry));
+                let old = locked.remove(&entry.label);
+                changes.extend(messages::compare(old.as_ref(), &entry, operation.positional));
                 entries.push(entry);
             }
         }

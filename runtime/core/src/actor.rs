@@ -19,7 +19,7 @@ use crate::actor::info::Info;
 use crate::error::CallError;
 use crate::message::erased::RemoteMethods;
 use crate::message::mailbox::{self, Overflow};
-use crate::message::reply::{AnyReply, ReplyTo};
+use crate::message::reply::{AnyReply, Encode, ReplyTo};
 use crate::node::Node;
 use crate::node::resources::NotProvided;
 use crate::reason::ExitReason;
@@ -65,9 +65,13 @@ pub trait Actor: Sized + Send + 'static {
     /// What happens to a message that arrives when the mailbox is full.
     const OVERFLOW: Overflow = Overflow::Refuse;
 
-    /// Whether the actor runs on a thread of its own, where its handlers may block. Otherwise it is one task
-    /// among others, and its handlers must not block. In both cases a kill takes effect at the next await
-    /// point.
+    /// Whether the actor runs on a thread of its own. Otherwise it is one task among others, and must not block.
+    ///
+    /// On its own thread, an actor may block in any way, in `init`, its handlers, `terminate` and `Drop`. That includes
+    /// [`Call::wait`](crate::Call::wait), tokio's `blocking_send`, and a client that runs a tokio runtime of its own.
+    ///
+    /// A kill takes effect between messages, or when the actor awaits a future that is not ready. The thread has no
+    /// cooperative budget, so a long loop that should be killable must await `tokio::task::yield_now`.
     const ON_THREAD: bool = false;
 
     /// Whether the actor runs on the node's service thread, and its messages and replies use the service lane. Such an
@@ -241,6 +245,11 @@ pub trait Remote: Actor {
     /// The actor type's stable name in the cluster. Choose it once; moving or renaming the type must not change it.
     const NAME: &'static str;
 
+    /// For an actor with `evolve`: [`Remote::encode`] as it would be without that option. [`Remote::decode`] reads such
+    /// arguments if the number of methods is added to the method's index.
+    #[doc(hidden)]
+    const ENCODE_POSITIONAL: Option<Encode<Self::Message>> = None;
+
     /// Returns the actor's methods, each with its name and the hash of its schema.
     #[must_use]
     fn methods() -> &'static [Method];
@@ -325,7 +334,8 @@ pub struct Method {
 pub struct Wire<A: Actor> {
     pub(crate) remote: RemoteMethods,
     pub(crate) method: fn(&A::Message) -> usize,
-    pub(crate) encode: fn(&A::Message, &mut Envelope) -> std::result::Result<(), postcard::Error>,
+    pub(crate) encode: Encode<A::Message>,
+    pub(crate) encode_positional: Option<Encode<A::Message>>,
     pub(crate) decode: DecodeMessage<A>,
 }
 
@@ -340,6 +350,7 @@ impl<A: Remote> Wire<A> {
             remote: RemoteMethods { type_name: A::NAME, methods: A::methods, checks: A::checks },
             method: A::method,
             encode: A::encode,
+            encode_positional: A::ENCODE_POSITIONAL,
             decode: A::decode,
         }
     }

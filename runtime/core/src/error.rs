@@ -177,7 +177,7 @@ pub enum SpawnError {
         "{0} does not allow this node to spawn this actor type: check `allow_spawn` on that node's builder"
     )]
     NotAllowed(NodeId),
-    /// `init` failed, panicked or was killed.
+    /// `init` failed, panicked or was killed, or it timed out in a deadlock, which the reason then describes.
     #[error("init failed: {0}")]
     InitFailed(ExitReason),
     /// The arguments cannot be decoded as the actor type's arguments, or an option of the spawn is invalid.

@@ -7,6 +7,7 @@ mod cancels;
 pub(crate) mod carrier;
 pub(crate) mod decoding;
 pub(crate) mod envelope;
+pub(crate) mod evolving;
 pub(crate) mod fingerprint;
 pub(crate) mod ingress;
 pub(crate) mod interface;

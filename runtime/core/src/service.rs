@@ -29,7 +29,7 @@
 //! | lost messages, failed calls and errors | [`Problem`], [`Lasting`], [`ProblemSummary`], and the macro `report_error!` |
 //! | traces | [`CapturedTrace`] |
 //! | durations | [`Timing`], [`Sample`], [`TimingSummary`], [`BUCKET_BOUNDS`] |
-//! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
+//! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Positional`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Broadcast`], [`Invoker`] |
 //! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
 //! | the interface to the transport | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
 //!
@@ -208,10 +208,10 @@ pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, Tas
 pub use crate::proto::backoff::backoff_delay;
 pub use crate::proto::splitmix::splitmix64;
 pub use crate::proto::supervision::{Sight, Standing, Turns};
-pub use crate::remote::fingerprint::{Outline, Shape, Signature, make_up_values};
+pub use crate::remote::fingerprint::{Outline, Positional, Shape, Signature, make_up_values};
 pub use crate::remote::interface::{Interface, Operation, OperationKind};
 pub use crate::remote::invoking::Invoker;
-pub use crate::remote::lookup::check_of;
+pub use crate::remote::lookup::{Broadcast, check_of};
 pub use crate::remote::sender::NumberedSenders;
 pub use crate::remote::sender::after_yield;
 pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};

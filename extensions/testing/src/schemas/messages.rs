@@ -3,7 +3,7 @@
 //! Two builds exchange a message if they agree on its key, its check and the keys of the evolved arguments that both
 //! have. So these decide whether a change breaks the upgrade, and the described types say where the change is.
 
-use starlings_runtime::service::{Check, Operation, OperationKind, Shape};
+use starlings_runtime::service::{Check, Operation, OperationKind, Positional, Shape};
 
 use super::difference::{Difference, Extent, differences};
 use super::part::{Part, escaped, from_hex, hex};
@@ -89,7 +89,12 @@ pub(super) fn removed(entry: &Part) -> SchemaChange {
     SchemaChange::new(Verdict::Breaks, &entry.label, "", &text)
 }
 
-pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
+/// `positional` is set if the new entry is a method of an actor with `evolve`.
+pub(super) fn compare(
+    old: Option<&Part>,
+    new: &Part,
+    positional: Option<&Positional>,
+) -> Vec<SchemaChange> {
     let change =
         |verdict, path: &str, text: &str| SchemaChange::new(verdict, &new.label, path, text);
     let Some(old) = old else {
@@ -101,6 +106,14 @@ pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
     if old.kind == new.kind && new.kind.ends_with(" by name") {
         return evolving_changes(old, new);
     }
+    if let Some(positional) = positional.filter(|_| !old.kind.ends_with(" by name")) {
+        let mut changes = compare(Some(old), &without_evolve(new, positional), None);
+        let text =
+            "has gained `evolve = true`; change its types only once all nodes have that option";
+        changes.push(change(Verdict::Compatible, "", text));
+        return changes;
+    }
+
     let found = type_differences(old, new);
     if !do_nodes_agree(old, new) {
         let error = if new.label.starts_with("method ") { "BadMessage" } else { "BadArguments" };
@@ -124,6 +137,17 @@ pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
         changes.push(change(Verdict::Compatible, "", "its description changed"));
     }
     changes
+}
+
+/// The entry of a method as a build without `evolve` sees it.
+fn without_evolve(named: &Part, positional: &Positional) -> Part {
+    let mut entry = Part::line(&named.label, positional.kind);
+    entry.parts.push(Part::line(KEY, hex(&positional.key.0)));
+    if !positional.check().0.is_empty() {
+        entry.parts.push(Part::line(CHECK, hex(positional.check().0)));
+    }
+    entry.parts.extend(named.parts.iter().filter(|part| part.label != KEY).cloned());
+    entry
 }
 
 /// The changes to a method of an actor with `evolve`, whose arguments are found by name, like the fields of a struct.

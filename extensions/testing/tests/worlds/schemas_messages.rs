@@ -310,8 +310,12 @@ async fn with_evolve_an_argument_of_another_type_breaks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn turning_on_evolve_breaks() {
+async fn turning_on_evolve_is_compatible_unless_the_method_changes_too() {
     use ordered::TillMethods;
-    assert_worst(&verdicts::<ordered::Till, named::Till>(), Breaks, "shop.till sell");
-    assert_bad_message(across::<ordered::Till, named::Till>().await.sell(2, 5).await);
+    assert_worst(&verdicts::<ordered::Till, named::Till>(), Compatible, "shop.till sell");
+    assert_eq!(across::<ordered::Till, named::Till>().await.sell(2, 5).await.unwrap(), "2 at 5");
+
+    assert_worst(&verdicts::<swapped::Till, named::Till>(), Misread, "shop.till sell");
+    assert_worst(&verdicts::<ordered::Till, named_noted::Till>(), Breaks, "shop.till sell");
+    assert_bad_message(across::<ordered::Till, named_noted::Till>().await.sell(2, 5).await);
 }

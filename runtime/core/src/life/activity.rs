@@ -45,6 +45,8 @@ struct Details {
     waits: Vec<Weak<Wait>>,
     /// Whether the node checks this actor for [deadlocks](super::deadlocks).
     is_listed: bool,
+    /// Describes the deadlock in which the actor's `init` was found.
+    start_cycle: Option<Box<str>>,
 }
 
 /// Methods that the actor's task calls.
@@ -182,6 +184,22 @@ impl Activity {
     /// Whether this is the waker of the actor's own task.
     pub(crate) fn is_woken_by(&self, waker: &Waker) -> bool {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
+    }
+
+    /// Whether the actor is in `init`.
+    pub(super) fn is_starting(&self) -> bool {
+        self.handler.load(Relaxed) == INIT
+    }
+
+    /// Records that the actor is part of a deadlock, if that may make its start fail.
+    pub(super) fn note_cycle(&self, waits: &str) {
+        if self.is_starting() {
+            self.details.lock().get_or_insert_default().start_cycle = Some(waits.into());
+        }
+    }
+
+    pub(super) fn take_start_cycle(&self) -> Option<Box<str>> {
+        self.details.lock().as_mut()?.start_cycle.take()
     }
 
     /// Whether the actor's loop has ended.

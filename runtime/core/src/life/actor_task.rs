@@ -234,7 +234,7 @@ fn serve<'a, A: Actor>(
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
     // Avoid separate references to the fields of these values, because each would be stored in every actor's task.
     let mut counter = MessageCounter::<A>::new(ending);
-    let is_multi_threaded = ending.node.platform().is_multi_threaded();
+    let is_on_worker = !A::ON_THREAD && ending.node.platform().is_multi_threaded();
     let mut taken = TakenMessages { cx, batch: Queue::default(), postponed: Outlined::NONE };
     if taken.cx.handoff().is_some_and(Handoff::has_backlog) {
         taken.batch.push_back(Item::Info(Info::new(Inherit)));
@@ -276,7 +276,7 @@ fn serve<'a, A: Actor>(
                         let refilled = poll_fn(|task| {
                             let polled = counter.cell.mailbox.poll_take(&mut taken.batch, task);
                             if polled.is_pending()
-                                && is_multi_threaded
+                                && is_on_worker
                                 && gives_up_slice(&counter.cell.mailbox, &mut waited)
                             {
                                 slice::give_up(task);
@@ -312,10 +312,11 @@ fn gives_up_slice(mailbox: &AnyMailbox, has_waited: &mut bool) -> bool {
     (std::mem::replace(has_waited, true) || mailbox.handled() == 0) && !turn::is_worth_a_thread()
 }
 
-/// Whether the actor's turn is over, and it would not wait for a message anyway.
+/// Whether the actor's turn is over, and it would not wait for a message anyway. An actor with its own thread always
+/// steps aside, because it notices a kill only between polls, and the clock may be paused.
 #[cold]
 fn must_step_aside<A: Actor>(cell: &ActorCell<A>, taken: &mut TakenMessages<'_, A>) -> bool {
-    cell.activity.is_turn_over()
+    (cell.activity.is_turn_over() || A::ON_THREAD)
         && (!taken.batch.is_empty()
             || has_priority_items(taken.cx, &taken.postponed)
             || cell.mailbox.has_queued())

@@ -12,10 +12,10 @@ use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
 use crate::node::problems::Loss;
 use crate::remote::decoding::{self, Source};
-use crate::remote::fingerprint::Checks;
+use crate::remote::evolving::Resolved;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
-use crate::remote::wire::{Check, MethodKey};
+use crate::remote::wire::{Check, Encoding, MethodKey};
 use crate::routing::dead_letters::DeadLetterReason;
 
 /// An encoded message: its method and its arguments.
@@ -59,8 +59,13 @@ impl<A: Actor> ActorCell<A> {
             }
             return Verdict::Go;
         };
-        let arrival =
-            Arrival { peer: delivery.source.from, key, bytes, actor: ActorType::of::<A>() };
+        let arrival = Arrival {
+            peer: delivery.source.from,
+            key,
+            bytes,
+            casts: delivery.casts,
+            actor: ActorType::of::<A>(),
+        };
         let verdict = self.mailbox.push_arrived(&mut messages, &arrival);
         delivery.refuse_unaccepted(messages.len());
         verdict
@@ -204,21 +209,26 @@ pub(crate) fn decode_cast(
 #[inline]
 fn decode(
     actor: &ActorType,
-    Cast { key, check, payload }: Cast<'_>,
+    cast: Cast<'_>,
     back: Option<RemoteReply>,
     keep: Decode<'_>,
 ) -> Result<(), CallError> {
     let remote = (actor.remote)().ok_or(CallError::NoProc)?;
-    let method = (remote.methods)().iter().position(|method| method.key == key);
-    let agrees = |method: &usize| {
-        check.0.is_empty() || check.agrees_with(Checks::method((remote.checks)(), *method))
-    };
-    let Some(method) = method.filter(agrees) else {
+    let Some(Resolved { mut index, encoding, arguments }) = remote.resolve(cast) else {
         return Err(CallError::BadMessage(format!(
             "{} has no method with this name and signature on the receiving node",
             remote.type_name
         )));
     };
-    decoding::decode_value(|| keep(method, payload, ReplyTo(back)))
+
+    if encoding == Encoding::Positional {
+        index += (remote.methods)().len();
+    }
+    if encoding != Encoding::Declared
+        && let Some(back) = &back
+    {
+        back.0.set_encoding(encoding);
+    }
+    decoding::decode_value(|| keep(index, arguments, ReplyTo(back)))
         .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
 }

@@ -10,8 +10,8 @@ use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::{Context, Poll, Waker, ready};
 
 use parking_lot::Mutex;
 use pin_project_lite::pin_project;
@@ -76,7 +76,15 @@ pub(crate) enum Callee {
     Remote(AnyPid),
     /// A `kind/key` or a cluster name whose pid the caller does not know yet. For a spawn, the name of the child's node.
     Key(String),
+    /// A child that a supervisor of this node has been asked to start.
+    Child {
+        supervisor: AnyPid,
+        child: AwaitedChild,
+    },
 }
+
+/// Receives the pid of a supervisor's child before its `init` runs.
+pub(crate) type AwaitedChild = Arc<OnceLock<AnyPid>>;
 
 /// What an actor waits for.
 #[derive(Debug, Clone, Copy)]
@@ -202,8 +210,14 @@ impl Wait {
         let deadline = if let WakeBy::Deadline(key) = wake_by { key } else { None };
         let since = coarsetime::Instant::now_without_cache_update();
         let wait = Self::new(actor, what, deadline, since);
+        let add = |begun: &RefCell<Vec<(u64, Weak<Self>)>>| {
+            let mut begun = begun.borrow_mut();
+            // An actor with its own thread can make any number of blocking calls within one poll.
+            while begun.pop_if(|(_, earlier)| earlier.strong_count() == 0).is_some() {}
+            begun.push((actor, Arc::downgrade(&wait)));
+        };
         // The thread may be exiting.
-        BEGUN.try_with(|begun| begun.borrow_mut().push((actor, Arc::downgrade(&wait)))).ok()?;
+        BEGUN.try_with(add).ok()?;
         HAS_BEGUN.set(true);
         Some(wait)
     }
@@ -266,9 +280,10 @@ fn move_waits(pid: &AnyPid, activity: &Activity) {
 }
 
 pin_project! {
-    /// Wraps an actor's future, and [collects](collect) its waits after each poll.
+    /// Wraps an actor's future. It keeps the thread's [turn], and [collects](collect) its waits after each poll.
     pub(crate) struct Observed<A: Actor, F> {
         cell: Arc<ActorCell<A>>,
+        has_stepped_aside: bool,
         #[pin]
         future: F,
     }
@@ -276,7 +291,7 @@ pin_project! {
 
 impl<A: Actor, F> Observed<A, F> {
     pub(crate) fn new(cell: Arc<ActorCell<A>>, future: F) -> Self {
-        Self { cell, future }
+        Self { cell, has_stepped_aside: false, future }
     }
 }
 
@@ -286,11 +301,12 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        turn::reset();
+        ready!(turn::begin_poll(this.has_stepped_aside, cx));
         let pid = this.cell.core().pid();
         POLLED.set(Polled::on_node_of(pid, pid.serial()));
         let polled = this.future.poll(cx);
         POLLED.set(Polled::NOBODY);
+        turn::end_poll();
         collect(this.cell);
         polled
     }

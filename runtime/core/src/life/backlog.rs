@@ -34,6 +34,7 @@ use crate::message::mailbox::{Fill, Item};
 use crate::node::Node;
 use crate::panics::discard;
 use crate::reason::ExitReason;
+use crate::remote::evolving::Reader;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{self, Check, Form, MethodKey};
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
@@ -237,8 +238,8 @@ pub(super) fn hand_off_unhandled(
     for mut item in std::iter::from_fn(items) {
         if let Some(message) = item.message_mut() {
             if !message.is_call()
-                && let Err(why) = append(handoff, &mut writer, &**message)
                 && let Some(node) = &node
+                && let Err(why) = append(node, handoff, &mut writer, &**message)
             {
                 let reason = DeadLetterReason::CannotHandOff(why);
                 node.report_dead_letter(handoff.recipient(), message.method_name(), &reason);
@@ -254,6 +255,7 @@ pub(super) fn hand_off_unhandled(
 }
 
 fn append(
+    node: &Node,
     handoff: &Handoff,
     writer: &mut ChunkWriter,
     message: &dyn AnyMessage,
@@ -262,8 +264,8 @@ fn append(
     if !message.actor_type().hands_off_casts {
         return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());
     }
-    let id = message.identify().map_err(|error| error.to_string())?;
-    let payload = Vec::from(message.encode_alone().map_err(|error| error.to_string())?);
+    let id = message.identify_for(Reader::AnyPeerOf(node)).map_err(|error| error.to_string())?;
+    let payload = Vec::from(message.encode_alone(id.encoding).map_err(|error| error.to_string())?);
     let method = message.method_name();
     writer.push(&Entry { method, key: id.key, check: id.check.0, payload: &payload }, is_stale)
 }

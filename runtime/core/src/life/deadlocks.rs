@@ -5,6 +5,8 @@
 //!
 //! A wait may belong to a future that the actor has polled and then stored. So a suspect wait is first woken, and is
 //! reported only if it has been polled by the next check. Cycles are not broken.
+//!
+//! A supervisor starts its children outside of its own task, so a wait for such a start leads directly to the child.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +14,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::error::SpawnError;
+use crate::life::activity::Activity;
 use crate::life::awaiting::{Awaited, Callee, Wait};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
@@ -19,6 +23,8 @@ use crate::node::inspect::key_of;
 use crate::node::problems::Problem;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+use crate::supervisor::is_supervisor;
 
 /// The time between two checks. A cycle is reported at its third check, well before a call's default timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,7 +73,7 @@ struct Check {
 /// An actor, and one of its waits.
 type Step<'a> = (&'a dyn AnyCell, &'a Check);
 
-/// Lists an actor whose [`Activity::add_waits`](super::activity::Activity::add_waits) has returned `true`.
+/// Lists an actor whose [`Activity::add_waits`] has returned `true`.
 #[cold]
 pub(super) fn watch(actor: &AnyPid) {
     let Some(node) = actor.home().owner() else { return };
@@ -89,6 +95,25 @@ pub(super) fn watch(actor: &AnyPid) {
     }
 }
 
+/// Adds to the error of a failed start the cycle in which its `init` was found, if any.
+pub(super) fn explain(actor: &dyn AnyCell, mut error: SpawnError) -> SpawnError {
+    let Some(waits) = actor.activity().and_then(Activity::take_start_cycle) else { return error };
+    let cycle = format!(
+        "deadlock: `init` was part of a cycle of waits, one of which must become a cast or move out of `init`: {waits}"
+    );
+
+    if error == SpawnError::Timeout {
+        return SpawnError::InitFailed(ExitReason::Error(cycle).bounded());
+    }
+    if let SpawnError::InitFailed(reason) = &mut error
+        && let ExitReason::Error(text) | ExitReason::Panic(text) = reason
+    {
+        *text = format!("{text}; {cycle}");
+        *reason = reason.clone().bounded();
+    }
+    error
+}
+
 impl Watch {
     /// Checks the listed actors. Returns `false` if none is left.
     fn check(&self, node: &Node) -> bool {
@@ -106,7 +131,11 @@ impl Watch {
             true
         });
         for cycle in cycles(node, &waiters) {
-            self.on_suspect(node, &cycle, "WaitCycle", CYCLE);
+            if let Some(waits) = self.on_suspect(node, &cycle, "WaitCycle", CYCLE) {
+                for activity in cycle.iter().filter_map(|(actor, _)| actor.activity()) {
+                    activity.note_cycle(&waits);
+                }
+            }
         }
         for Waiter { cell, waits } in waiters.values() {
             if let Some(check) = waits.iter().find(|check| check.is_long) {
@@ -119,13 +148,17 @@ impl Watch {
         listed.is_some()
     }
 
-    /// Wakes the waits, and reports them if all were polled since the previous check.
-    fn on_suspect(&self, node: &Node, steps: &[Step<'_>], kind: &'static str, what: &'static str) {
+    /// Wakes the waits, and reports them if all were polled since the previous check. Returns the report's text.
+    fn on_suspect(
+        &self,
+        node: &Node,
+        steps: &[Step<'_>],
+        kind: &'static str,
+        what: &'static str,
+    ) -> Option<String> {
         let checks = || steps.iter().map(|(_, check)| check);
         checks().for_each(|check| check.wait.wake());
-        let Some((first, _)) = steps.first().filter(|_| checks().all(|it| it.was_polled)) else {
-            return;
-        };
+        let (first, _) = steps.first().filter(|_| checks().all(|check| check.was_polled))?;
         let mut methods: Vec<_> = steps.iter().map(|(cell, _)| method_of(*cell)).collect();
         methods.sort_unstable();
         methods.dedup();
@@ -139,6 +172,7 @@ impl Watch {
             let node = node.name();
             tracing::warn!(%node, %waits, "{what}");
         }
+        Some(waits)
     }
 
     fn allows_warning(&self, subject: String) -> bool {
@@ -166,15 +200,25 @@ impl Check {
 fn cycles<'a>(node: &Node, waiters: &'a OrdMap<u64, Waiter>) -> Vec<Vec<Step<'a>>> {
     let keyed = |(serial, waiter): (&u64, &Waiter)| Some((key_of(&*waiter.cell)?, *serial));
     let by_key: OrdMap<_, _> = waiters.iter().filter_map(keyed).collect();
+    let starting = starting_children(node, waiters);
+    let own_serial = |pid: &AnyPid| pid.home().is_owned_by(node).then(|| pid.serial());
     let blocker_of = |wait: &Wait| {
         let serial = match &wait.callee {
-            Callee::Local(cell) => Some(cell.core().pid())
-                .filter(|pid| pid.home().is_owned_by(node))
-                .map(AnyPid::serial),
-            Callee::Key(key) => by_key.get(key).copied(),
+            Callee::Local(cell) => own_serial(cell.core().pid()),
+            // Until the child exists, the request waits for the supervisor's earlier starts.
+            Callee::Child { supervisor, child } => own_serial(child.get().unwrap_or(supervisor)),
+            Callee::Key(key) => {
+                by_key.get(key).copied().or_else(|| own_serial(&node.whereis(key)?))
+            }
             Callee::Remote(_) => None,
-        };
-        serial.filter(|it| waiters.get(it).is_some_and(|it| depends_on(node, wait, &*it.cell)))
+        }?;
+        if let Some(child) = starting.get(&serial) {
+            // A running supervisor answers other requests while a child starts.
+            let asks_for_start =
+                matches!(wait.awaited.method_name(node), Some("init" | "restart_child"));
+            return (asks_for_start || is_starting(&*node.cell(serial)?)).then_some(*child);
+        }
+        depends_on(node, wait, &*waiters.get(&serial)?.cell).then_some(serial)
     };
     // The waits that are still to be followed. An actor is removed when it leaves the path.
     let mut unseen: OrdMap<_, _> =
@@ -209,6 +253,28 @@ fn cycles<'a>(node: &Node, waiters: &'a OrdMap<u64, Waiter>) -> Vec<Vec<Step<'a>
     cycles
 }
 
+/// Returns, for each supervisor, a waiter whose `init` it awaits, directly or through supervisors that are starting too.
+fn starting_children(node: &Node, waiters: &OrdMap<u64, Waiter>) -> OrdMap<u64, u64> {
+    let awaiting_supervisor = |child: &Arc<dyn AnyCell>| {
+        let parent = child.core().parent().filter(|_| is_starting(&**child))?;
+        node.cell_of(parent).filter(|parent| is_supervisor(parent.core()))
+    };
+
+    let mut children = OrdMap::new();
+    for (serial, waiter) in waiters {
+        for supervisor in
+            std::iter::successors(awaiting_supervisor(&waiter.cell), awaiting_supervisor)
+        {
+            children.insert(supervisor.core().pid().serial(), *serial);
+        }
+    }
+    children
+}
+
+fn is_starting(actor: &dyn AnyCell) -> bool {
+    actor.activity().is_some_and(Activity::is_starting)
+}
+
 /// Whether the wait cannot end while `callee` stays in its handler. That is not so for a call whose handler has returned,
 /// because a task, or an actor to which the call was forwarded, may answer it.
 fn depends_on(node: &Node, wait: &Wait, callee: &dyn AnyCell) -> bool {
@@ -237,6 +303,7 @@ fn describe(node: &Node, steps: &[Step<'_>]) -> String {
             Callee::Local(cell) => cell.core().pid().to_string(),
             Callee::Remote(pid) => pid.to_string(),
             Callee::Key(key) => key.clone(),
+            Callee::Child { supervisor, child } => child.get().unwrap_or(supervisor).to_string(),
         };
         let verb = match wait.awaited {
             Awaited::Call { .. } | Awaited::Spawn | Awaited::Exit => "awaits",

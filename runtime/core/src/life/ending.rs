@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::core::StartWait;
+use crate::life::deadlocks;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReceiver, SpawnReply};
 use crate::node::Node;
@@ -112,6 +113,7 @@ impl ExitReporter {
     /// Reports that the start has failed. The spawner is answered once the actor is completely torn down. Returns the
     /// channel for that answer, if the spawner did not have one yet.
     pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
+        let error = deadlocks::explain(&*self.cell, error);
         let later = self.defer();
         if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
             self.cell.reject_queued();

@@ -1,13 +1,11 @@
 //! Runs an actor as a task in tokio's pool, or on a thread of its own. Either can be killed at its next await point.
 
-use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Wake, Waker};
 
+use parking_lot::{Condvar, Mutex};
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::platform::Platform;
@@ -17,14 +15,53 @@ use crate::remote::carrier::BoxFuture;
 #[derive(Debug)]
 pub(crate) enum KillSwitch {
     Task(AbortHandle),
-    Thread(Arc<Notify>),
+    Thread(Arc<Parker>),
+}
+
+/// Suspends an actor's own thread between polls. `thread::park` would not do, because a handler that blocks could
+/// consume the actor's wake-up.
+#[derive(Debug, Default)]
+pub(crate) struct Parker {
+    state: Mutex<ThreadState>,
+    changed: Condvar,
+}
+
+/// A later variant takes precedence over an earlier one.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ThreadState {
+    Waiting,
+    #[default]
+    Woken,
+    Killed,
+}
+
+impl Parker {
+    /// Waits until the actor is woken or killed, and returns which.
+    fn park(&self) -> ThreadState {
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, |state| *state == ThreadState::Waiting);
+        std::mem::replace(&mut state, ThreadState::Waiting)
+    }
+
+    fn unpark(&self, cause: ThreadState) {
+        let mut state = self.state.lock();
+        *state = cause.max(*state);
+        drop(state);
+        self.changed.notify_one();
+    }
+}
+
+impl Wake for Parker {
+    fn wake(self: Arc<Self>) {
+        self.unpark(ThreadState::Woken);
+    }
 }
 
 impl KillSwitch {
     pub(crate) fn kill(&self) {
         match self {
             Self::Task(task) => task.abort(),
-            Self::Thread(killed) => killed.notify_one(),
+            Self::Thread(parker) => parker.unpark(ThreadState::Killed),
         }
     }
 }
@@ -50,6 +87,9 @@ pub(crate) fn host(
 
 /// Runs `actor_task` on a thread of its own, where it may block.
 ///
+/// The thread can use the runtime's timers and sockets, but does not run inside its `block_on`, where tokio's blocking
+/// functions panic. It has no cooperative budget either, since a blocking client that used it up would spin forever.
+///
 /// # Errors
 /// Fails if the operating system cannot create a thread. `actor_task` is then dropped.
 pub(crate) fn host_on_thread(
@@ -57,19 +97,21 @@ pub(crate) fn host_on_thread(
     name: &str,
     actor_task: BoxFuture<'static, ()>,
 ) -> io::Result<KillSwitch> {
-    let killed = Arc::new(Notify::new());
+    let parker = Arc::<Parker>::default();
+    let switch = KillSwitch::Thread(Arc::clone(&parker));
     let runtime = runtime.clone();
-    let kill = Arc::clone(&killed);
     let run = move || {
         // This guard is dropped last, because the state of a killed actor is dropped here, and may spawn tasks.
         let _entered = runtime.enter();
-        let mut kill = pin!(kill.notified());
         let mut actor_task = actor_task;
-        runtime.block_on(poll_fn(|cx| match kill.as_mut().poll(cx) {
-            Poll::Ready(()) => Poll::Ready(()),
-            Poll::Pending => actor_task.as_mut().poll(cx),
-        }));
+        let waker = Waker::from(Arc::clone(&parker));
+        while parker.park() == ThreadState::Woken {
+            if actor_task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
+                break;
+            }
+        }
     };
+
     std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
-    Ok(KillSwitch::Thread(killed))
+    Ok(switch)
 }

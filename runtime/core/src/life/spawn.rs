@@ -28,7 +28,7 @@ use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::lazy::{LazyBox, Unset};
-use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
+use crate::life::awaiting::{Awaited, AwaitedChild, Callee, Waiting, WakeBy};
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReceiver, SpawnReply};
@@ -85,6 +85,8 @@ pub(crate) struct Options {
     pub(crate) request: Option<Request>,
     /// The slot in which the actor leaves state for its next instance.
     pub(crate) slot: Option<LentSlot>,
+    /// Set if an actor awaits this start of a supervisor's child.
+    pub(crate) awaited: Option<AwaitedChild>,
     /// Set for a keyed actor.
     pub(crate) handoff: Option<Arc<Handoff>>,
 }
@@ -111,6 +113,7 @@ impl Unset for Options {
         is_stopped_by_owner: false,
         request: None,
         slot: None,
+        awaited: None,
         handoff: None,
     };
 }

@@ -209,11 +209,11 @@ fn send_remote<R: Send + 'static>(
     if peer.is_own() {
         return Err(CastError::NoProc);
     }
-    let method = message.identify()?;
+    let method = message.identify(peer)?;
     let decode = decode.ok_or_else(|| message.local_only())?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
     let lane = LaneKey::of_sender().to(message.actor_type()).for_services(is_apart);
-    let mut payload = |out: &mut Envelope| message.encode(out);
+    let mut payload = |out: &mut Envelope| message.encode(method.encoding, out);
     send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }
 

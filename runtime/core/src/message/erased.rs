@@ -16,8 +16,10 @@ use crate::message::trace::TraceContext;
 use crate::node::Node;
 use crate::node::timings::TypeTimings;
 use crate::remote::envelope::Envelope;
+use crate::remote::evolving::{self, Reader};
 use crate::remote::fingerprint::Checks;
-use crate::remote::wire::{self, MethodId};
+use crate::remote::peer::Peer;
+use crate::remote::wire::{self, Encoding, MethodId};
 
 /// The constants and functions of an [`Actor`] that the runtime needs.
 pub(crate) struct ActorType {
@@ -76,7 +78,19 @@ impl RemoteMethods {
     pub(crate) fn identify(&self, index: usize) -> Option<MethodId> {
         let key = (self.methods)().get(index)?.key;
         let check = Checks::method((self.checks)(), index);
-        Some(MethodId { type_name: self.type_name, key, check })
+        Some(MethodId { type_name: self.type_name, key, check, encoding: Encoding::Declared })
+    }
+
+    /// Returns the method with this index as the reader knows it.
+    #[inline]
+    pub(crate) fn identify_for(&self, index: usize, reader: Reader<'_>) -> Option<MethodId> {
+        let key = (self.methods)().get(index)?.key;
+        let checks = (self.checks)();
+        let check = Checks::method(checks, index);
+        let declared =
+            MethodId { type_name: self.type_name, key, check, encoding: Encoding::Declared };
+        let positional = Checks::positional(checks).get(index);
+        Some(positional.map_or(declared, |positional| reader.choose(declared, positional)))
     }
 }
 
@@ -109,7 +123,8 @@ pub(crate) trait AnyMessage: Any + Send {
 
     fn reply(&mut self) -> Option<&mut dyn AnyReply>;
 
-    fn encode(&self, out: &mut Envelope) -> Result<(), postcard::Error>;
+    /// `encoding` is that of the [`MethodId`] under which the message is sent.
+    fn encode(&self, encoding: Encoding, out: &mut Envelope) -> Result<(), postcard::Error>;
 
     /// Moves the message to the heap.
     fn boxed(&mut self) -> Box<dyn AnyMessage>;
@@ -208,10 +223,12 @@ impl<A: Actor> AnyMessage for Typed<A> {
         A::reply_of(message)
     }
 
-    fn encode(&self, out: &mut Envelope) -> Result<(), postcard::Error> {
-        match A::wire() {
-            Some(wire) => (wire.encode)(self.get(), out),
-            None => Err(postcard::Error::WontImplement),
+    fn encode(&self, encoding: Encoding, out: &mut Envelope) -> Result<(), postcard::Error> {
+        let Some(wire) = A::wire() else { return Err(postcard::Error::WontImplement) };
+        match (wire.encode_positional, encoding) {
+            (None, _) | (_, Encoding::Declared) => (wire.encode)(self.get(), out),
+            (Some(encode), Encoding::Positional) => encode(self.get(), out),
+            (Some(_), Encoding::Both) => evolving::encode_both(self, out),
         }
     }
 
@@ -242,11 +259,17 @@ impl<A: Actor> AnyMessage for Typed<A> {
 }
 
 impl dyn AnyMessage {
-    /// Returns the message's method as other nodes know it.
+    /// Returns the message's method as this peer knows it.
     #[inline]
-    pub(crate) fn identify(&self) -> Result<MethodId, CastError> {
+    pub(crate) fn identify(&self, peer: &Peer) -> Result<MethodId, CastError> {
+        self.identify_for(Reader::Peer(peer))
+    }
+
+    #[inline]
+    pub(crate) fn identify_for(&self, reader: Reader<'_>) -> Result<MethodId, CastError> {
         let remote = (self.actor_type().remote)().zip(self.remote_index());
-        remote.and_then(|(remote, index)| remote.identify(index)).ok_or_else(|| self.local_only())
+        let method = remote.and_then(|(remote, index)| remote.identify_for(index, reader));
+        method.ok_or_else(|| self.local_only())
     }
 
     pub(crate) fn method_name(&self) -> &'static str {
@@ -272,9 +295,9 @@ impl dyn AnyMessage {
     }
 
     /// Encodes the arguments into an envelope of their own.
-    pub(crate) fn encode_alone(&self) -> Result<Envelope, CastError> {
+    pub(crate) fn encode_alone(&self, encoding: Encoding) -> Result<Envelope, CastError> {
         let mut out = Envelope::default();
-        match wire::encoded(|| self.encode(&mut out)) {
+        match wire::encoded(|| self.encode(encoding, &mut out)) {
             Ok(()) => Ok(out),
             Err(error) => Err(CastError::BadMessage(out.take_refusal(&error))),
         }

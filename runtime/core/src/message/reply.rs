@@ -5,7 +5,7 @@ mod untyped;
 
 use std::fmt;
 use std::mem::ManuallyDrop;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub(crate) use caller::LocalCaller;
@@ -26,8 +26,9 @@ use crate::message::call::{Answer, Failed};
 use crate::panics::{discard, send_answer};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
+use crate::remote::evolving::COPY_WAS_READ;
 use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::wire::{self, CallRef, Header};
+use crate::remote::wire::{self, CallRef, Encoding, Header};
 
 /// How long a call must have waited before the actor checks whether this node has stalled for long enough to lose the
 /// caller's session. 100 ms is shorter than any useful silent period, and lets most calls skip the lock that the check
@@ -148,7 +149,8 @@ impl<R> Reply<R> {
                 *back.state.lock() = ReplyState::Sent;
                 let peer = Arc::clone(&back.peer);
                 let state = Mutex::new(ReplyState::Arriving);
-                Some(Arc::new(RemoteCall { peer, callee: to, state, ..**back }))
+                let encoding = OnceLock::new();
+                Some(Arc::new(RemoteCall { peer, callee: to, state, encoding, ..**back }))
             }
             Destination::Local(_)
             | Destination::Returnable(_)
@@ -191,6 +193,13 @@ impl<R> Reply<R> {
         encode: fn(&R, &mut Envelope) -> Result<(), postcard::Error>,
     ) -> Self {
         Self::leading_to(to.0.map(|remote| Destination::Remote(Box::new((remote, encode)))))
+    }
+
+    /// Whether the call has reached an actor with `evolve` from a build without that option.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_positional(&self) -> bool {
+        self.remote_call().is_some_and(|call| call.encoding.get() == Some(&Encoding::Positional))
     }
 
     /// Creates a reply handle, and the receiver of its answer.
@@ -256,6 +265,8 @@ pub(crate) struct RemoteCall {
     /// The number of the peer's cancellations when the call arrived.
     cancels: u64,
     state: Mutex<ReplyState>,
+    /// The encoding of the call, if only one of the two builds has `evolve`.
+    encoding: OnceLock<Encoding>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -288,7 +299,13 @@ impl RemoteCall {
             breaks,
             cancels,
             state,
+            encoding: OnceLock::new(),
         })
+    }
+
+    #[cold]
+    pub(crate) fn set_encoding(&self, encoding: Encoding) {
+        self.encoding.get_or_init(|| encoding);
     }
 
     pub(crate) fn peer(&self) -> &Arc<Peer> {
@@ -380,7 +397,14 @@ impl RemoteReply {
         let lane = LaneKey::of_sender();
         *back.state.lock() = ReplyState::Sent;
         let header = Header::Reply { call: back.call };
-        let sent = back.peer.answer(lane, &header, encode);
+        let sent = if back.encoding.get() == Some(&Encoding::Both) {
+            back.peer.answer(lane, &header, &mut |out| {
+                out.end().extend(COPY_WAS_READ);
+                encode(out)
+            })
+        } else {
+            back.peer.answer(lane, &header, encode)
+        };
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
             back.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));
         }

@@ -122,7 +122,7 @@ fn cast_wait_remote(
         let called = message.called();
         let sending = pin!(async move {
             loop {
-                let method = message.identify()?;
+                let method = message.identify(to.home())?;
                 to.home().ready(ReceiverKey::of_actor(to.serial()), method.key).await;
                 match cast_remote(to, &*message) {
                     Err(CastError::Overloaded) => {}
@@ -166,11 +166,11 @@ fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> 
     if any.is_local() {
         return Err(CastError::NoProc);
     }
-    let (to, method, actor) = (any.serial(), message.identify()?, message.actor_type());
+    let (to, method, actor) = (any.serial(), message.identify(any.home())?, message.actor_type());
     let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
     let header = |method| Header::Cast { to, method };
     any.home().send_method(options, ReceiverKey::of_actor(to), method, header, &mut |out| {
-        message.encode(out)
+        message.encode(method.encoding, out)
     })
 }
 

@@ -196,6 +196,9 @@ impl Node {
         options: &Options,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         let pid = cell.core().pid();
+        if let Some(awaited) = &options.awaited {
+            awaited.get_or_init(|| pid.clone());
+        }
         let parent = options.parent.as_ref().filter(|_| options.link);
         if parent.is_some_and(|parent| !self.adopt(parent, pid.serial())) && options.supervised {
             return Err(SpawnError::ShuttingDown);

@@ -114,6 +114,9 @@ impl Seen<'_> {
             let (pid, key) = match &wait.callee {
                 Callee::Local(cell) => (Some(cell.core().pid().clone()), key_of(&**cell)),
                 Callee::Remote(pid) => (Some(pid.clone()), None),
+                Callee::Child { supervisor, child } => {
+                    (Some(child.get().unwrap_or(supervisor).clone()), None)
+                }
                 Callee::Key(key) => (None, Some(key.clone())),
             };
             let method = wait.awaited.method_name(self.node);

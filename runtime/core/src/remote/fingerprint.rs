@@ -23,7 +23,7 @@ use serde::de::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use checks::{Checks, Signature};
+pub use checks::{Checks, Positional, Signature};
 pub use outline::Outline;
 use samples::Samples;
 pub(crate) use survey::Survey;

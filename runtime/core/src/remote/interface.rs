@@ -5,7 +5,7 @@ use std::any::type_name;
 use crate::actor::{Remote, Spawnable};
 use crate::function::RemoteFunction;
 use crate::node::types::init_of;
-use crate::remote::fingerprint::{Checks, Signature};
+use crate::remote::fingerprint::{Checks, Positional, Signature};
 use crate::remote::wire::{Check, MethodKey};
 
 /// An actor type or a function, as other nodes see it.
@@ -30,6 +30,8 @@ pub struct Operation {
     pub check: Check<'static>,
     /// The argument and reply types, or `None` if the trait is implemented by hand.
     pub signature: Option<&'static Signature>,
+    /// Set for a method of an actor with `evolve`.
+    pub positional: Option<&'static Positional>,
 }
 
 /// See [`Operation`].
@@ -52,6 +54,7 @@ impl Interface {
             key: method.key,
             check: Checks::method(A::checks(), index),
             signature: A::checks().and_then(|checks| checks.method_signature(index)),
+            positional: Checks::positional(A::checks()).get(index),
         });
         Self { name: A::NAME, rust_name: type_name::<A>(), operations: operations.collect() }
     }
@@ -64,6 +67,7 @@ impl Interface {
             key: init.key,
             check: init.check,
             signature: A::checks().and_then(Checks::init_signature),
+            positional: None,
         });
         interface
     }
@@ -76,6 +80,7 @@ impl Interface {
             key: F::key(),
             check: Checks::method(F::checks(), 0),
             signature: F::checks().and_then(|checks| checks.method_signature(0)),
+            positional: None,
         };
         Self { name: F::NAME, rust_name: type_name::<F>(), operations: vec![run] }
     }

@@ -18,11 +18,13 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::carrier::Urgency;
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
+use crate::remote::evolving::{Reader, append_copy};
+use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::MethodId;
-use crate::remote::wire::{self, Check, Header, MethodKey};
+use crate::remote::wire::{self, Check, Encoding, Header, MethodKey};
 
 /// Asks a node which actor holds a name. This has no timeout of its own.
 pub(crate) async fn whereis(
@@ -94,9 +96,9 @@ fn cast_named_remote(
         Purpose::Background(_) => node.connected_peer(target),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
-    let (method, actor) = (message.identify()?, message.actor_type());
+    let (method, actor) = (message.identify(&peer)?, message.actor_type());
     let to = name.to_owned();
-    let mut payload = |out: &mut Envelope| message.encode(out);
+    let mut payload = |out: &mut Envelope| message.encode(method.encoding, out);
     let header = |method| Header::CastNamed { to, method };
     match purpose {
         Purpose::Message => {
@@ -125,17 +127,53 @@ fn cast_named_remote(
 /// # Errors
 /// Fails with [`CastError::BadMessage`] if the message cannot be serialized.
 pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8>), CastError> {
-    let key = identify::<A>(message)
-        .ok_or_else(|| {
-            CastError::BadMessage(
-                "a `#[local]` method works only on the actor's own node".to_owned(),
-            )
-        })?
-        .key;
-    let mut payload = Envelope::default();
-    A::encode(message, &mut payload)
-        .map_err(|error| CastError::BadMessage(payload.take_refusal(&error)))?;
-    Ok((key, payload.into()))
+    let Broadcast { key, payload, .. } = Broadcast::encode::<A>(identify::<A>(message), message)?;
+    Ok((key, payload))
+}
+
+/// A cast that is encoded once for actors on several nodes.
+#[derive(Debug)]
+pub struct Broadcast {
+    /// The key of its method.
+    pub key: MethodKey,
+    /// The check that goes with the key.
+    pub check: Check<'static>,
+    /// Its arguments.
+    pub payload: Vec<u8>,
+}
+
+impl Broadcast {
+    /// Encodes a cast for this node and its peers.
+    ///
+    /// # Errors
+    /// The same as for [`encode_cast`].
+    pub fn of<A: Remote>(node: &Node, message: &A::Message) -> Result<Self, CastError> {
+        let method =
+            Wire::<A>::of().remote.identify_for(A::method(message), Reader::AnyPeerOf(node));
+        Self::encode::<A>(method, message)
+    }
+
+    fn encode<A: Remote>(
+        method: Option<MethodId>,
+        message: &A::Message,
+    ) -> Result<Self, CastError> {
+        let Some(MethodId { key, check, encoding, .. }) = method else {
+            let why = "a `#[local]` method works only on the actor's own node";
+            return Err(CastError::BadMessage(why.to_owned()));
+        };
+
+        let mut out = Envelope::default();
+        let encoded = match (A::ENCODE_POSITIONAL, encoding) {
+            (None, _) | (_, Encoding::Declared) => A::encode(message, &mut out),
+            (Some(encode), Encoding::Positional) => encode(message, &mut out),
+            (Some(encode), Encoding::Both) => A::encode(message, &mut out).and_then(|()| {
+                let positional = Checks::positional(A::checks()).get(A::method(message));
+                append_copy(positional, &mut |copy| encode(message, copy), &mut out)
+            }),
+        };
+        encoded.map_err(|error| CastError::BadMessage(out.take_refusal(&error)))?;
+        Ok(Self { key, check, payload: out.into() })
+    }
 }
 
 /// The check that goes with the key of [`encode_cast`].

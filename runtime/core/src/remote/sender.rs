@@ -151,6 +151,7 @@ impl NumberedSenders {
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
         crate::node::timings::restart_draws();
+        crate::life::turn::restart();
         Self(PhantomData)
     }
 

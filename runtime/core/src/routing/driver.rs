@@ -141,7 +141,7 @@ impl Driver {
                 }
             }
             (Err(Unsent::Full | Unsent::QueueFull), Instance::Remote(any)) => {
-                let method = cast.message.identify();
+                let method = cast.message.identify(any.home());
                 router.route.lock().put_back(cast);
                 if let Ok(method) = method {
                     any.home()

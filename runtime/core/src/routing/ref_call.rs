@@ -75,7 +75,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// The same as awaiting the call.
     ///
     /// # Panics
-    /// In async code; the call is then not sent.
+    /// In async code, except in an actor with `thread = true`; the call is then not sent.
     #[track_caller]
     pub fn wait(self) -> Result<R, RefError> {
         let node = self.target.router(ActorType::of::<A>())?.context.node.clone();
@@ -321,7 +321,7 @@ async fn send_when_room(
     call: &mut dyn AnyCall,
     timeout: Duration,
 ) -> Result<(), CallError> {
-    let (until, method) = (Instant::now() + timeout, call.message().identify()?.key);
+    let (until, method) = (Instant::now() + timeout, call.message().identify(to.home())?.key);
     loop {
         let room = to.home().ready(ReceiverKey::of_actor(to.serial()), method);
         timeout_at(until, room).await.map_err(|_| CallError::Overloaded)?;

@@ -22,9 +22,10 @@ use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
+use crate::remote::evolving::Reader;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::copied;
-use crate::remote::wire::{Check, MethodId, MethodKey};
+use crate::remote::wire::{Check, Encoding, MethodId, MethodKey};
 
 /// The largest call that is relayed. Larger calls take the ordinary path, so that they are not copied, and do not fill
 /// the host's mailbox.
@@ -47,9 +48,15 @@ pub struct HostRequest {
 }
 
 impl RelayedCall {
-    pub(super) fn of(message: &dyn AnyMessage) -> Option<Self> {
-        let id = message.identify().ok()?;
-        let payload = message.encode_alone().ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
+    pub(super) fn of(node: &Node, message: &dyn AnyMessage) -> Option<Self> {
+        let id = message.identify_for(Reader::AnyPeerOf(node)).ok()?;
+        // A caller expects a positional reply only from a node that needs this encoding, and the host may be on another.
+        if id.encoding == Encoding::Positional {
+            return None;
+        }
+
+        let payload =
+            message.encode_alone(id.encoding).ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
         let check = Bytes::from_static(id.check.0);
         let payload = Vec::from(payload).into();
         Some(Self { method: id.key, check, payload })
@@ -80,7 +87,8 @@ impl HostRequest {
         make: impl FnOnce(Reply<()>) -> H::Message,
     ) -> Option<Self> {
         let message: &dyn AnyMessage = &Typed::<H>::new(make(Reply::nowhere()));
-        let (method, payload) = (message.identify().ok()?, message.encode_alone().ok()?.into());
+        let method = message.identify(host.any().home()).ok()?;
+        let payload = message.encode_alone(method.encoding).ok()?.into();
         Some(Self { host: host.any().clone(), method, payload })
     }
 

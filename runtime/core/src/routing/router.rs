@@ -35,7 +35,7 @@ use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
 use crate::remote::route::SendOptions;
 use crate::remote::sender::current_actor;
-use crate::remote::wire::{Check, MethodKey};
+use crate::remote::wire::{Check, Encoding, MethodKey};
 
 pub(crate) struct Router {
     pub(super) context: Arc<Context>,
@@ -176,7 +176,7 @@ impl Router {
             return None;
         }
         self.note_wait();
-        self.context.locator.relay(&self.key, &|| RelayedCall::of(message))
+        self.context.locator.relay(&self.key, &|| RelayedCall::of(&self.context.node, message))
     }
 
     /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an
@@ -376,10 +376,11 @@ impl Router {
         };
         let accepted_at = accepted_at.unwrap_or_else(|| self.casting().clock.lock().now());
         let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
-        let sent = message.identify().and_then(|method| {
+        let sent = message.identify(any.home()).and_then(|method| {
             let options = SendOptions::cast_to(self.context.actor, lane);
-            any.home()
-                .send_routed(options, any.serial(), method, back, &mut |out| message.encode(out))
+            any.home().send_routed(options, any.serial(), method, back, &mut |out| {
+                message.encode(method.encoding, out)
+            })
         });
         sent.map(|receipt| route.sent(receipt)).map_err(|error| match error {
             CastError::Overloaded => Unsent::Full,
@@ -436,10 +437,12 @@ impl Router {
 
 /// The size of a cast on the wire, or 0 if its address or its method is local.
 fn encoded_len(context: &Context, message: &dyn AnyMessage) -> Result<usize, CastError> {
-    if !matches!(context.space, Space::Cluster(_)) || message.identify().is_err() {
+    if !matches!(context.space, Space::Cluster(_))
+        || message.identify(context.node.own_peer()).is_err()
+    {
         return Ok(0);
     }
-    let bytes = message.encode_alone()?.len();
+    let bytes = message.encode_alone(Encoding::Declared)?.len();
     let bytes_max = KEPT_ENVELOPE_BYTES_MAX;
     if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }
 }

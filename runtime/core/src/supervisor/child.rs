@@ -13,6 +13,7 @@ use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::lazy::LazyBox;
+use crate::life::awaiting::AwaitedChild;
 use crate::life::cell::type_name;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::names::{ClusterName, SpawnNames};
@@ -75,6 +76,8 @@ pub struct ChildSpec {
     pub(super) start: Arc<Start>,
     /// Set by [`spec_on`].
     pub(super) encode: Option<Arc<Encode>>,
+    /// Set if an actor awaits the first start.
+    pub(super) awaited: Option<AwaitedChild>,
 }
 
 /// Creates the spec for a child of type `A`. Each start of the child receives a clone of `args`.
@@ -164,6 +167,7 @@ impl ChildSpec {
             on_conflict: OnConflict::Exit,
             start,
             encode: None,
+            awaited: None,
         }
     }
 
@@ -390,6 +394,7 @@ impl ChildSpec {
             timeout,
             apart: true,
             slot,
+            awaited: self.awaited.clone(),
             ..Options::default()
         })
     }

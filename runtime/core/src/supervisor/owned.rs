@@ -27,7 +27,8 @@ impl<A: Actor> Cx<A> {
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
     /// more than three restarts in five seconds, all of them are stopped, and this actor exits with an error.
     ///
-    /// This actor handles no message while it awaits the start, so the child's `init` must not call it. If a child calls its
+    /// This actor handles no message while it awaits the start, so the child's `init` must not call it: the node would
+    /// report a deadlock, and the start would fail at its timeout with an error that names the cycle. If a child calls its
     /// exiting owner, the call waits until the owner's `terminate` has returned, and then fails. So `terminate` must not wait for
     /// a child that may be calling the owner. A cast through a `Ref` goes to the owner's next instance.
     ///

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+mod adding_evolve;
 mod aliases;
 mod allowed;
 mod argument_names;
@@ -46,6 +47,7 @@ mod named;
 mod node_events;
 mod order;
 mod overflow;
+mod own_thread;
 mod panics;
 mod peer_limits;
 mod phases;
@@ -60,10 +62,12 @@ mod spawn_failures;
 mod spawn_losses;
 mod spawn_request;
 mod spawning;
+mod start_cycles;
 mod states;
 mod streams;
 mod supervision;
 mod tasks;
+mod thread_turns;
 mod timers;
 mod traces;
 mod waits;

@@ -19,19 +19,14 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
     let (generics, _, bounds) = actor.block.generics.split_for_impl();
     let entries = actor.remote_methods().map(|method| {
         let name = method.function.ident.to_string();
-        let (shapes, reply) =
-            (shapes(rt, method).take(method.fixed_count()), reply_shape(rt, method));
-        // Adding either kind of `evolve` changes the key, so the result is a different method on the wire.
-        let (evolves, shapes) = match (actor.options.evolves, method.evolves) {
-            (true, _) => (" by name", quote!(&[], &#rt::Shape::of::<()>())),
-            (false, Some(_)) => (" evolves", quote!(&[#(#shapes),*], &#reply)),
-            (false, None) => ("", quote!(&[#(#shapes),*], &#reply)),
-        };
-        let key_name = format!("{} {name}{evolves}", kind(method));
-        quote!(#rt::Method { name: #name, key: #rt::method_key_of(#wire_name, #key_name, #shapes) })
+        let key = key(actor, method, actor.options.evolves);
+        quote!(#rt::Method { name: #name, key: #key })
     });
-    let encodes = encodes(actor);
-    let decodes = decodes(actor);
+    let encode = encode(actor, actor.options.evolves);
+    let encode_positional = actor.options.evolves.then(|| encode_positional(actor));
+    let positional_decodes =
+        actor.options.evolves.then(|| decodes(actor, actor.remote_methods().count(), false));
+    let decodes = decodes(actor, 0, actor.options.evolves);
     let args = actor.options.spawnable.then(|| args(actor));
     let checks = checks(actor);
     let out = hygienic_ident("out");
@@ -42,6 +37,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
         #[allow(unused_mut, unused_variables, clippy::match_same_arms, reason = "a method may have no arguments")]
         impl #generics #rt::Remote for #ty #bounds {
             const NAME: &'static str = #wire_name;
+            #encode_positional
 
             fn methods() -> &'static [#rt::Method] {
                 // A pure function of the types, computed once.
@@ -61,11 +57,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
                 __starlings_message: &Self::Message,
                 #out: &mut #rt::Envelope,
             ) -> ::core::result::Result<(), #rt::WireError> {
-                #[allow(unreachable_patterns, reason = "only local methods are left")]
-                match *__starlings_message {
-                    #encodes
-                    _ => ::core::result::Result::Err(#rt::WireError::WontImplement),
-                }
+                #encode
             }
 
             fn decode(
@@ -75,6 +67,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             ) -> ::core::result::Result<Self::Message, #rt::WireError> {
                 match __starlings_method {
                     #decodes
+                    #positional_decodes
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
                 }
             }
@@ -82,6 +75,20 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             #checks
         }
     }
+}
+
+/// Generates the key of a method, which differs for each way to encode its arguments.
+fn key(actor: &Actor, method: &Method, by_name: bool) -> TokenStream {
+    let (rt, wire_name) = (&actor.options.runtime, &actor.options.name);
+    let shapes = shapes(rt, method).take(method.fixed_count());
+    let reply = reply_shape(rt, method);
+    let (evolves, shapes) = match (by_name, method.evolves) {
+        (true, _) => (" by name", quote!(&[], &#rt::Shape::of::<()>())),
+        (false, Some(_)) => (" evolves", quote!(&[#(#shapes),*], &#reply)),
+        (false, None) => ("", quote!(&[#(#shapes),*], &#reply)),
+    };
+    let key_name = format!("{} {}{evolves}", kind(method), method.function.ident);
+    quote!(#rt::method_key_of(#wire_name, #key_name, #shapes))
 }
 
 /// Generates the schema checks of `init` and of the methods.
@@ -94,13 +101,17 @@ fn checks(actor: &Actor) -> TokenStream {
         let args = shapes(rt, method).take(method.fixed_count());
         let tails = shapes(rt, method).skip(method.fixed_count());
         let reply = reply_shape(rt, method);
-        let (add, evolves) = match (actor.options.evolves, method.evolves) {
-            (true, _) => (quote!(with_evolving_method), " by name"),
-            (false, Some(_)) => (quote!(with_method), " #[evolve]"),
-            (false, None) => (quote!(with_method), ""),
-        };
-        let names = with_names(&format!("{}{evolves}", kind(method)), &method.function);
-        quote!(.#add(#name, &[#(#args),*], &#reply, &[#(#tails),*]) #names)
+        let types = quote!(&[#(#args),*], &#reply, &[#(#tails),*]);
+        let attribute = if method.evolves.is_some() { " #[evolve]" } else { "" };
+        let positional_kind = format!("{}{attribute}", kind(method));
+        if actor.options.evolves {
+            let key = key(actor, method, false);
+            let names = with_names(&format!("{} by name", kind(method)), &method.function);
+            quote!(.with_evolving_method(#positional_kind, #key, #types) #names)
+        } else {
+            let names = with_names(&positional_kind, &method.function);
+            quote!(.with_method(#name, #types) #names)
+        }
     });
     let names = with_names("", &actor.init);
     checks_function(
@@ -204,20 +215,38 @@ fn invoke(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Generates the match arms that encode the arguments of each message.
-fn encodes(actor: &Actor) -> TokenStream {
-    let message = message_ident(actor);
+/// Generates `ENCODE_POSITIONAL`, for an actor with `evolve`.
+fn encode_positional(actor: &Actor) -> TokenStream {
+    let (rt, out) = (&actor.options.runtime, hygienic_ident("out"));
+    let encode = encode(actor, false);
+    quote! {
+        const ENCODE_POSITIONAL: ::core::option::Option<
+            fn(&Self::Message, &mut #rt::Envelope) -> ::core::result::Result<(), #rt::WireError>,
+        > = ::core::option::Option::Some(|__starlings_message, #out| { #encode });
+    }
+}
+
+/// Generates the match that encodes the arguments of a message.
+fn encode(actor: &Actor, by_name: bool) -> TokenStream {
+    let (message, rt) = (message_ident(actor), &actor.options.runtime);
     let arm = |method: &Method| {
         let variant = variant(&method.function);
         let args = bound_fields(&method.function, Some(&quote!(ref)));
-        let encode = codec::encode_arguments(actor, method, actor.options.evolves);
+        let encode = codec::encode_arguments(actor, method, by_name);
         quote!(#message::#variant { #(#args,)* .. } => { #encode ::core::result::Result::Ok(()) })
     };
-    actor.remote_methods().map(arm).collect()
+    let arms = actor.remote_methods().map(arm);
+    quote! {
+        #[allow(unreachable_patterns, reason = "only local methods are left")]
+        match *__starlings_message {
+            #(#arms)*
+            _ => ::core::result::Result::Err(#rt::WireError::WontImplement),
+        }
+    }
 }
 
-/// Generates the match arms that decode each message.
-fn decodes(actor: &Actor) -> TokenStream {
+/// Generates the match arms that decode each message, numbered from `first`.
+fn decodes(actor: &Actor, first: usize, by_name: bool) -> TokenStream {
     let (message, rt) = (message_ident(actor), &actor.options.runtime);
     let arm = |(index, method): (usize, &Method)| {
         let variant = variant(&method.function);
@@ -227,12 +256,12 @@ fn decodes(actor: &Actor) -> TokenStream {
             Kind::Call(_) if method.function.item().is_some() => {
                 Some(quote!(#rt::ItemStream::export))
             }
-            Kind::Call(ty) => Some(codec::encoder(actor, ty)),
+            Kind::Call(ty) => Some(codec::encoder(actor, ty, by_name)),
         };
         let reply =
             encode_reply.map(|it| quote!(reply: #rt::Reply::encoded(__starlings_reply, #it)));
-        let decode = codec::decode_arguments(actor, method, actor.options.evolves);
+        let decode = codec::decode_arguments(actor, method, by_name);
         quote!(#index => { #decode ::core::result::Result::Ok(#message::#variant { #(#args,)* #reply }) })
     };
-    actor.remote_methods().enumerate().map(arm).collect()
+    (first..).zip(actor.remote_methods()).map(arm).collect()
 }

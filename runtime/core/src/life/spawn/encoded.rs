@@ -42,7 +42,7 @@ pub(crate) struct EncodedArgs {
 impl EncodedArgs {
     pub(crate) fn of<A: Spawnable>(args: A::Args) -> Result<Self, SpawnError> {
         let bytes = round_trip::encode(A::args_trip(), &args).map_err(SpawnError::BadArguments)?;
-        let MethodId { type_name, key, check } = types::init_of::<A>();
+        let MethodId { type_name, key, check, .. } = types::init_of::<A>();
         Ok(Self { type_name: type_name.into(), key, bytes, check })
     }
 

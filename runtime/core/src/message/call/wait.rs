@@ -14,8 +14,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// The same as awaiting the call.
     ///
     /// # Panics
-    /// In async code, which includes all handlers of actors, because blocking there could stop the callee as well. The
-    /// call is then not sent.
+    /// In async code, because blocking there could stop the callee as well. That includes all handlers of an actor, unless
+    /// it has `thread = true`. The call is then not sent.
     #[doc(alias("block_on", "blocking"))]
     #[track_caller]
     pub fn wait(self) -> Result<R, CallError> {

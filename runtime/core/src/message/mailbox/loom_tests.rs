@@ -313,6 +313,7 @@ fn peer_is_told_last_whether_it_is_to_pause() {
                 for message in 0..2 {
                     let key = ReceiverKey(7);
                     let arrival = Arrival {
+                        casts: &[],
                         peer: &peer,
                         key,
                         bytes: 1,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::AnyMailbox;
 use super::state::State;
 use super::waiting::{WaitFor, WaitList};
+use crate::life::arrival::Cast;
 use crate::message::erased::ActorType;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
@@ -21,6 +22,7 @@ pub(crate) struct Arrival<'a> {
     pub(crate) peer: &'a Arc<Peer>,
     pub(crate) key: ReceiverKey,
     pub(crate) bytes: usize,
+    pub(crate) casts: &'a [Cast<'a>],
     pub(crate) actor: &'static ActorType,
 }
 
@@ -28,8 +30,12 @@ impl Arrival<'_> {
     /// Returns the key that the sender has to pause: that of the whole receiver, or that of its full method.
     fn key_of(&self, cause: Cause) -> ReceiverKey {
         let Cause::Method(method) = cause else { return self.key };
-        let method = (self.actor.remote)().and_then(|remote| remote.identify(method));
-        method.map_or(self.key, |method| self.key.of_method(method.key))
+        let Some(remote) = (self.actor.remote)() else { return self.key };
+
+        // The sender knows the method by another key if only one of the two builds has `evolve`.
+        let is_for_method =
+            |cast: &&Cast<'_>| remote.resolve(**cast).is_some_and(|found| found.index == method);
+        self.casts.iter().find(is_for_method).map_or(self.key, |cast| self.key.of_method(cast.key))
     }
 }
 

@@ -6,7 +6,7 @@
 use super::digest::{Digest, Summary as _};
 use super::{Notes, Probe, Shape};
 use crate::panics::catch_panic;
-use crate::remote::wire::Check;
+use crate::remote::wire::{Check, Encoding, MethodId, MethodKey};
 
 /// The checks of the arguments of `init` and of each method. The macros build them once for each type.
 #[derive(Debug)]
@@ -17,6 +17,18 @@ pub struct Checks {
     methods: Vec<Box<[u8]>>,
     /// The signature of `init`, followed by those of the methods.
     signatures: Vec<Signature>,
+    /// One for each method if the actor has `evolve`, and empty otherwise.
+    positional: Vec<Positional>,
+}
+
+/// The fingerprints that a method of an actor with `evolve` would have without that option.
+#[derive(Debug)]
+pub struct Positional {
+    /// See [`Signature::kind`].
+    pub kind: &'static str,
+    /// The key under which a build without the option knows the method.
+    pub key: MethodKey,
+    check: Box<[u8]>,
 }
 
 /// The types from which the fingerprints of `init`, a method or a function are computed.
@@ -35,12 +47,29 @@ pub struct Signature {
     pub reply: Shape,
 }
 
+impl Positional {
+    /// The check that goes with the key.
+    #[must_use]
+    pub fn check(&self) -> Check<'_> {
+        Check(&self.check)
+    }
+
+    pub(crate) fn id(&'static self, type_name: &'static str) -> MethodId {
+        MethodId { type_name, key: self.key, check: self.check(), encoding: Encoding::Positional }
+    }
+}
+
 impl Checks {
     /// Creates the checks of a type with these arguments of `init`, and no methods yet.
     #[must_use]
     pub fn new(name: &'static str, init: &[Shape]) -> Self {
-        let mut checks =
-            Self { name, init: Box::default(), methods: Vec::new(), signatures: Vec::new() };
+        let mut checks = Self {
+            name,
+            init: Box::default(),
+            methods: Vec::new(),
+            signatures: Vec::new(),
+            positional: Vec::new(),
+        };
         checks.init = checks.compute("init", init, &Shape::of::<()>(), &[]);
         checks.with_signature(init, &Shape::of::<()>(), &[])
     }
@@ -58,16 +87,20 @@ impl Checks {
         self.with_signature(args, reply, tails)
     }
 
-    /// Like [`Checks::with_method`], for an actor with `evolve`. Nodes do not compare the types of its methods.
+    /// Like [`Checks::with_method`], for an actor with `evolve`. Nodes do not compare the types of its methods,
+    /// unless one of them lacks that option. `kind` and `key` are those that the method has there.
     #[must_use]
     pub fn with_evolving_method(
         mut self,
-        _: &str,
+        kind: &'static str,
+        key: MethodKey,
         args: &[Shape],
         reply: &Shape,
         tails: &[Shape],
     ) -> Self {
         self.methods.push(Box::default());
+        let check = Self::combine(&Digest::of, args, reply, tails);
+        self.positional.push(Positional { kind, key, check });
         self.with_signature(args, reply, tails)
     }
 
@@ -108,11 +141,25 @@ impl Checks {
         bytes.map(|bytes| Check(bytes)).unwrap_or_default()
     }
 
+    /// The positional fingerprints of all methods, if the actor has `evolve`.
+    #[inline]
+    pub(crate) fn positional(checks: Option<&Self>) -> &[Positional] {
+        checks.map_or(&[], |checks| &checks.positional)
+    }
+
     fn compute(&self, method: &str, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Box<[u8]> {
+        Self::combine(&|shape| self.digest(method, shape), args, reply, tails)
+    }
+
+    fn combine(
+        digest: &dyn Fn(&Shape) -> Digest,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Box<[u8]> {
         if is_covered_by_key(args.iter().chain([reply]).chain(tails)) {
             return Box::default();
         }
-        let digest = |shape| self.digest(method, shape);
         let args = match args {
             [] => Digest::node("unit", &[]),
             [only] => digest(only),

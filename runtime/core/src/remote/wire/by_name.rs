@@ -27,6 +27,9 @@ use crate::remote::round_trip::have_same_bytes;
 const MARK: &[u8; 20] =
     b"\xC1\xF7\x9E\xB3\xD8\x85\xEA\xA6\xFC\x91\xCD\xB9\x8B\xE4\xAF\xD2\x97\xF1\xBE\x83";
 
+/// The form of the entry that holds the positional copy of an evolving message. Its name is empty, so no argument matches.
+const COPY_FORM: Form = u64::from_le_bytes(*b"position");
+
 /// MessagePack's `nil`, from which a missing argument is read.
 const NIL: &[u8] = &[0xC0];
 
@@ -115,6 +118,20 @@ pub(crate) fn append_evolving<T: Serialize>(
     });
     let (bytes, form) = encoded.map_err(|why| out.refuse(Refused::new(why)))?;
     append(&Evolving { name, form, value: Bytes::new(&bytes) }, out.end())
+}
+
+pub(crate) fn append_copy(copy: &[u8], out: &mut Envelope) -> Result<(), Error> {
+    append(&Evolving { name: "", form: COPY_FORM, value: Bytes::new(copy) }, out.end())
+}
+
+/// Returns the positional copy, if the bytes are an evolving message that has one.
+pub(crate) fn find_copy(mut bytes: &[u8]) -> Option<&[u8]> {
+    loop {
+        let Evolving { name, form, value } = take_fixed(&mut bytes).ok()?;
+        if name.is_empty() {
+            return (form == COPY_FORM && bytes.is_empty()).then_some(value);
+        }
+    }
 }
 
 /// Decodes the next value of an evolving message, whatever its name, and advances past it.

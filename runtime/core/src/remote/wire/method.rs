@@ -27,6 +27,18 @@ pub(crate) struct MethodId {
     pub(crate) type_name: &'static str,
     pub(crate) key: MethodKey,
     pub(crate) check: Check<'static>,
+    pub(crate) encoding: Encoding,
+}
+
+/// How the arguments of a message are encoded. Only an actor with `evolve` has a choice: see `remote::evolving`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    /// By name if the actor has `evolve`, and by position otherwise.
+    Declared,
+    /// As if the actor lacked `evolve`.
+    Positional,
+    /// By name, followed by a positional copy.
+    Both,
 }
 
 /// A method as an envelope names it.

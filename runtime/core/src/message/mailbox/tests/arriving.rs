@@ -12,7 +12,7 @@ fn peer() -> Arc<Peer> {
 const KEY: ReceiverKey = ReceiverKey(7);
 
 fn arrival(peer: &Arc<Peer>, bytes: usize) -> Arrival<'_> {
-    Arrival { peer, key: KEY, bytes, actor: ActorType::of::<Supervisor>() }
+    Arrival { peer, key: KEY, bytes, casts: &[], actor: ActorType::of::<Supervisor>() }
 }
 
 #[test]
