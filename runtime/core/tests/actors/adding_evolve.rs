@@ -5,6 +5,7 @@ use starlings_runtime::{CallError, CastError, Items, Node, Pid, Spawnable, actor
 
 use crate::bridge::Bridge;
 use crate::fixture::{eventually, node, node_with};
+use crate::idle::Pair;
 
 macro_rules! build {
     ($module:ident, $evolves:tt, $cents:ty) => {
@@ -44,7 +45,11 @@ macro_rules! build {
                 #[call]
                 fn changed(&self, _cents: $cents) {}
 
-                #[cast(when = self.is_open)]
+                fn is_open(&self) -> bool {
+                    self.is_open
+                }
+
+                #[cast(when = is_open)]
                 fn queue(&mut self) {}
 
                 #[call]
@@ -86,7 +91,7 @@ fn node_for<A: Spawnable>(name: &str, is_spawnable: bool) -> Node {
     if is_spawnable { node_with::<A>(name) } else { node(name) }
 }
 
-// promise: message.add_evolve: Adding `evolve = true` is a compatible change for methods that have not changed.
+// promise: message.adopt: Adding `evolve = true` is a compatible change for methods that have not changed.
 #[tokio::test(start_paused = true)]
 async fn unchanged_methods_work_in_both_directions() {
     for is_spawnable in [true, false] {
@@ -129,4 +134,17 @@ async fn messages_have_no_copy_once_the_receiver_has_replied_by_name() {
         assert_eq!(till.count(0).await, Ok(count));
     }
     assert!(sizes[1] < sizes[0], "{sizes:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_that_wait_for_a_session_reach_the_old_build() {
+    use new::TillMethods as _;
+    for is_spawnable in [true, false] {
+        let pair = Pair::of(node("a@h"), node_for::<old::Till>("b@h", is_spawnable)).await;
+        let till: Pid<new::Till> = pair.a.pid(pair.b.spawn::<old::Till>(()).await.unwrap().any());
+        pair.bridge().end_idle();
+
+        till.sell(Ok(1)).unwrap();
+        assert_eq!(till.count(0).await, Ok(1));
+    }
 }

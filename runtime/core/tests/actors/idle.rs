@@ -125,7 +125,10 @@ pub(crate) struct Pair {
 
 impl Pair {
     pub(crate) async fn new() -> Self {
-        let (a, b) = (node("a@h"), node("b@h"));
+        Self::of(node("a@h"), node("b@h")).await
+    }
+
+    pub(crate) async fn of(a: Node, b: Node) -> Self {
         let bridge = Arc::new(Bridge::between(&a, &b));
         let carrier = Arc::new(Rejoin {
             nodes: [a.clone(), b.clone()],

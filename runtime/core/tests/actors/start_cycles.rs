@@ -50,12 +50,14 @@ impl Owner {
     async fn fail_to(&self, start: Start, timeout: Duration, cx: &mut Cx<Self>) -> String {
         let args = (cx.pid(), timeout);
         let inner = Supervisor::one_for_one().child(spec::<Helper>(args.clone()));
-        let tree = Supervisor::one_for_one().child(inner);
+        let tree = Supervisor::one_for_one().child(spec::<Supervisor>(inner));
         match start {
             Start::Spawn => cx.spawn::<Helper>(args).await.unwrap_err().to_string(),
             Start::Child => cx.child::<Helper>(args, |child| child).await.unwrap_err().to_string(),
             Start::Tree => tree.start(cx.node()).await.unwrap_err().to_string(),
-            Start::OwnedTree => cx.start_child(tree.into()).await.unwrap_err().to_string(),
+            Start::OwnedTree => {
+                cx.start_child(spec::<Supervisor>(tree)).await.unwrap_err().to_string()
+            }
         }
     }
 
