@@ -119,8 +119,14 @@ impl Scoped<State> for GroupsEffects {
 impl Effects<State> for GroupsEffects {
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
-            Event::Opened(group, members) => drop(self.table.insert(group, members)),
-            Event::Closed(group) => drop(self.table.remove(&group)),
+            Event::Opened(group, members) => {
+                self.table.insert(group.clone(), members);
+                self.wake_routers(node, &group);
+            }
+            Event::Closed(group) => {
+                self.table.remove(&group);
+                self.wake_routers(node, &group);
+            }
             Event::Changed { group, pid, change, monitors } => {
                 for monitor in monitors {
                     let event =
@@ -153,6 +159,13 @@ impl Effects<State> for GroupsEffects {
 }
 
 impl GroupsEffects {
+    /// Casts for a singleton expire only while its group of supervisors is empty.
+    fn wake_routers(&self, node: &Node, group: &Key) {
+        if self.scope == crate::STANDBYS_SCOPE {
+            node.note_supervisors_changed(group.as_str());
+        }
+    }
+
     fn perform(&self, node: &Node, state: &mut State, outbox: Outbox) {
         for output in outbox {
             if let Output::Event(event) = output {

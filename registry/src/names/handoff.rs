@@ -13,7 +13,7 @@ use starlings_runtime::service::{Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::Instant;
 
-use super::standby::is_restarting;
+use super::standby::is_supervised;
 use super::{Names, NamesError, candidates};
 use crate::key::{Key, Metadata};
 use crate::proto::names::{News, State, Value};
@@ -35,7 +35,7 @@ impl Successors {
                 match news {
                     News::Values(name) => self.deliver_values(node, state, name),
                     News::Metadata(_) => {}
-                    News::Overdue(name) if is_restarting(node, scope, name.as_str()) => {
+                    News::Overdue(name) if is_supervised(node, scope, name.as_str()) => {
                         state.route_values(&name);
                     }
                     News::Overdue(name) => state.drop_backlog(&name, DeadLetterReason::NoOwner),

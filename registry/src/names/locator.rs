@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use starlings_runtime::service::{Address, Location, Locator, Namespace, Need};
-use starlings_runtime::{Actor, BoxFuture, RefError};
+use starlings_runtime::{Actor, BoxFuture, DeadLetterReason, RefError};
 
-use super::standby::is_restarting;
+use super::standby::is_supervised;
 use super::{Names, candidates};
 use crate::DEFAULT_SCOPE;
 use crate::key::Key;
@@ -61,8 +61,18 @@ impl Locator for NameLocator {
         Box::pin(self.0.0.effects().changes.next(route_of(name)))
     }
 
-    fn is_restarting(&self, name: &str) -> bool {
-        is_restarting(self.0.0.node(), &self.0.0.effects().scope, name)
+    fn is_supervised(&self, name: &str) -> bool {
+        is_supervised(self.0.0.node(), &self.0.0.effects().scope, name)
+    }
+
+    fn on_child_removed(&self, name: &str) {
+        if self.0.whereis(name).is_none()
+            && let Ok(name) = Key::new(name)
+        {
+            self.0
+                .0
+                .apply(|state, _, _| state.drop_backlog(&name, DeadLetterReason::child_removed()));
+        }
     }
 
     fn has_candidates(&self, name: &str) -> bool {

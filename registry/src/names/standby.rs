@@ -1,7 +1,8 @@
 //! The candidates for a cluster singleton, which are the supervisors that declare a child with its name.
 //!
 //! Candidates are members of a process group with the same name, in an internal scope. A member's metadata is its
-//! standing. The supervisors themselves decide the order of candidates, and which of them takes the name.
+//! standing. The supervisors themselves decide the order of candidates, and which of them takes the name. A member without
+//! metadata is no candidate: it only tells senders that the singleton is going to be restarted.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Standing, Turns};
+use starlings_runtime::service::Turns;
 use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
 
 use super::Names;
@@ -30,10 +31,13 @@ pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
 }
 
-/// Whether the supervisor of the last owner of a free name is going to restart it, for example after a backoff.
-pub(super) fn is_restarting(node: &Node, scope: &str, name: &str) -> bool {
-    let is_holder = |(_, standing): &(AnyPid, u8)| *standing == Standing::Holder as u8;
-    scope == DEFAULT_SCOPE && candidates(node, name).iter().any(is_holder)
+/// Whether a supervisor on a connected node runs the singleton with this name, or is going to start it.
+pub(super) fn is_supervised(node: &Node, scope: &str, name: &str) -> bool {
+    if scope != DEFAULT_SCOPE {
+        return false;
+    }
+    let members = Groups::in_scope(node, STANDBYS_SCOPE).snapshot(name);
+    members.with_metadata().any(|(_, metadata)| metadata.as_bytes() != [Turns::FINISHED])
 }
 
 /// The current owner of a cluster singleton, and the standbys that can take it over.
@@ -91,7 +95,7 @@ impl Names {
         let names = self.clone();
         let groups = Groups::in_scope(self.0.node(), STANDBYS_SCOPE);
         let supervisor = supervisor.clone();
-        Some(Box::new(Candidate { names, groups, name, supervisor, on_change, standing: None }))
+        Some(Box::new(Candidate { names, groups, name, supervisor, on_change, metadata: None }))
     }
 }
 
@@ -117,13 +121,24 @@ struct Candidate {
     supervisor: AnyPid,
     on_change: Arc<OnChange>,
     /// `None` until the candidate has joined the group.
-    standing: Option<u8>,
+    metadata: Option<Metadata>,
 }
 
 impl Candidate {
+    fn join(&mut self, bytes: &[u8]) {
+        // A candidate that fails to join can still take the name, but the others do not wait for it.
+        if self.metadata.as_ref().is_none_or(|joined| joined.as_bytes() != bytes)
+            && let Ok(metadata) = Metadata::new(bytes)
+            && self.groups.join_with(self.name.as_str(), &self.supervisor, metadata.clone()).is_ok()
+        {
+            self.leave();
+            self.metadata = Some(metadata);
+        }
+    }
+
     /// Undoes one join, if the candidate has joined.
     fn leave(&self) {
-        if self.standing.is_some() {
+        if self.metadata.is_some() {
             let _ = self.groups.leave(self.name.as_str(), &self.supervisor);
         }
     }
@@ -131,14 +146,11 @@ impl Candidate {
 
 impl Candidacy for Candidate {
     fn publish(&mut self, standing: u8) {
-        // A candidate that fails to join can still take the name, but the others do not wait for it.
-        if self.standing != Some(standing)
-            && let Ok(metadata) = Metadata::new(&[standing])
-            && self.groups.join_with(self.name.as_str(), &self.supervisor, metadata).is_ok()
-        {
-            self.leave();
-            self.standing = Some(standing);
-        }
+        self.join(&[standing]);
+    }
+
+    fn reserve(&mut self) {
+        self.join(&[]);
     }
 }
 
@@ -163,6 +175,6 @@ impl fmt::Debug for Watchers {
 
 impl fmt::Debug for Candidate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Candidate").field(&self.name).field(&self.standing).finish()
+        f.debug_tuple("Candidate").field(&self.name).field(&self.metadata).finish()
     }
 }

@@ -43,7 +43,7 @@ impl<A: Actor> Via<A> {
 
     /// Sends a cast to the name's current owner, without waiting.
     ///
-    /// While a singleton restarts or moves, the cast is queued on this node for up to 30 s, and the closure `cast` receives a
+    /// While a singleton restarts or moves, the cast is queued on this node, and the closure `cast` receives a
     /// placeholder pid, which belongs to no actor. Casts that an instance has not begun when it exits go to the next instance.
     ///
     /// # Errors

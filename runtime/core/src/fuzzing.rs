@@ -145,6 +145,7 @@ pub fn envelopes(
         Header::HandlerError { call, error: CallError::NoProc },
         Header::ParentExited { call, from: 1, reason: ExitReason::Killed },
         Header::AwaitExit { call, to: 1 },
+        Header::AwaitStart { call, to: 1 },
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

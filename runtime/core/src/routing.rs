@@ -15,7 +15,9 @@
 //! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
 //! | `relay` | the first call to a key, which its host passes on |
-//! | `budget` | the limits on queued casts |
+//! | `starts` | the wait for an instance's `init` |
+//! | `reservation` | whether a supervisor is going to start an instance |
+//! | `budget` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
 //! | `dead_letters` | reports of casts that cannot be delivered |
@@ -25,12 +27,15 @@ mod budget;
 pub(crate) mod dead_letters;
 mod driver;
 pub(crate) mod error;
+mod first;
 pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
 pub(crate) mod relay;
+pub(crate) mod reservation;
 pub(crate) mod returns;
 pub(crate) mod router;
 mod shutdown;
+mod starts;
 pub(crate) mod wait_clock;

@@ -3,6 +3,7 @@
 mod backlogs;
 mod calls;
 mod picks;
+mod queued_casts;
 mod spawn_names;
 
 use std::time::Duration;

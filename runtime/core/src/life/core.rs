@@ -3,6 +3,7 @@
 
 mod lingering;
 mod outgoing;
+mod start;
 
 use std::fmt;
 use std::sync::Arc;
@@ -37,6 +38,7 @@ pub(crate) struct Core {
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
+    start: start::Start,
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
     lifecycle: Mutex<Lifecycle>,
@@ -115,6 +117,8 @@ struct ExitWaiter {
 /// When a waiter is called.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NotifyAt {
+    /// When the actor has started, or like `TornDown` if its start fails.
+    Started,
     /// When the actor is asked to stop. The callback runs instead of the stop.
     StopRequested,
     /// When the actor has exited, before anyone else is notified.
@@ -150,6 +154,7 @@ impl Core {
                 || (options.supervised && options.restart != Restart::Temporary),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
+            start: start::Start::default(),
             parent: options.parent.as_ref().filter(|_| options.link).cloned(),
             lifecycle: Mutex::new(lifecycle),
         }

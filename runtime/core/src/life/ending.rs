@@ -98,11 +98,13 @@ impl ExitReporter {
     /// failed.
     pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
         if self.spawn_reply.take_if(|it| it.needs_no_answer()).is_some() {
+            self.cell.core().note_started();
             return Ok(());
         }
         for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
             self.node.join(group, self.cell.core().pid())?;
         }
+        self.cell.core().note_started();
         if let Some(spawn_reply) = self.spawn_reply.take() {
             spawn_reply.succeed(&self.node, &*self.cell);
         }

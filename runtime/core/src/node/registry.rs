@@ -230,6 +230,10 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
 pub trait Candidacy: Send + Sync + fmt::Debug {
     /// Announces the candidate and its standing to the other candidates.
     fn publish(&mut self, standing: u8);
+
+    /// Announces only that the name is supervised, without taking part in the election.
+    #[doc(hidden)]
+    fn reserve(&mut self) {}
 }
 
 /// What happens to an actor that loses its cluster name in a conflict (split brain).

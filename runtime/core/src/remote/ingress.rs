@@ -229,6 +229,8 @@ impl SessionIngress {
                 self.peer.on_returned(&self.node, back, method, tail);
             }
             Header::Flush { call } => self.peer.acknowledge(call),
+            Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
+            Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
@@ -381,6 +383,8 @@ impl SessionIngress {
             | Header::SpawnChild(..)
             | Header::ParentExited { .. }
             | Header::AwaitExit { .. }
+            | Header::AwaitStart { .. }
+            | Header::ChildRemoved { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }

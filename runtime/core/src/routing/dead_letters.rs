@@ -39,7 +39,8 @@ pub enum DeadLetterReason {
     /// No actor had the key or name for 30 s.
     /// Check the name, and that a connected node runs that singleton or keyed actor type.
     NoOwner,
-    /// For about 30 s, the keyed actor failed to start, or its node was at `max_actors`. The text says why.
+    /// The child was removed, or its supervisor has exited. For a keyed actor, starts have failed for about 30 s, or its
+    /// node was at `max_actors`. The text says why.
     /// If each instance exits before it handles a message, check whether `init` stops the actor, or links it to an
     /// actor that has exited.
     CannotStart(String),
@@ -64,6 +65,15 @@ pub enum DeadLetterReason {
     NotStored(String),
 }
 
+impl DeadLetterReason {
+    /// The reason for the casts that were waiting for a child which will not start again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn child_removed() -> Self {
+        Self::CannotStart("the child was removed, or its supervisor has exited".to_owned())
+    }
+}
+
 /// The address to which casts were sent.
 #[derive(Debug, Clone, Copy)]
 pub struct Recipient<'a> {
@@ -80,7 +90,7 @@ struct DeadLetters {
 }
 
 impl Node {
-    /// Subscribes to the casts that this node drops after they were accepted for a key or cluster name.
+    /// Subscribes to the casts that this node drops after they were accepted by a [`Ref`](crate::Ref).
     ///
     /// A dead letter is reported on the node that held the cast last, which may be the sender's node or the actor's. It is
     /// also counted in [`Counts::undeliverable`](crate::Counts), and at most one is logged every 10 s. Casts that are lost

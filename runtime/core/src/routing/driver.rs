@@ -3,15 +3,19 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
+use super::first::first;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
-use super::router::{ActiveRoute, Instance, Queued, Router, Unsent};
+use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
+use crate::escaped::Escaped;
+use crate::node::problems::Problem;
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
 
@@ -19,11 +23,17 @@ use crate::remote::pause::ReceiverKey;
 /// after a failed start.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
+const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they stay queued while it starts or its \
+                         supervisor retries, and the log shows why its starts fail";
+
 struct Driver {
     router: Arc<Router>,
     retry: Retry,
     /// The last reason for which a host has refused to start an instance.
     refusal: Option<RefError>,
+    /// How long casts have waited for a start since the last delivery or report.
+    waited: Duration,
+    has_warned: bool,
 }
 
 impl Router {
@@ -34,7 +44,10 @@ impl Router {
         if is_needed {
             let router = Arc::clone(self);
             let retry = Retry::default();
-            self.context.node.run(Driver { router, retry, refusal: None }.run_and_wake());
+            self.context.node.run(
+                Driver { router, retry, refusal: None, waited: Duration::ZERO, has_warned: false }
+                    .run_and_wake(),
+            );
         }
     }
 }
@@ -66,6 +79,10 @@ impl Driver {
                     router.route.lock().flushed();
                 }
                 Step::Locate => self.locate().await,
+                Step::Send(bound, cast) if bound.is_starting() => {
+                    router.route.lock().put_back(cast);
+                    Box::pin(self.wait_for_init(&bound)).await;
+                }
                 Step::Send(bound, cast) => self.send(&bound.instance, cast).await,
                 Step::Admit(bound, caller) => {
                     if let Some(bound) = bound {
@@ -78,45 +95,143 @@ impl Driver {
         }
     }
 
+    /// Waits for an instance, or until there is a reason to look at the queue again.
     async fn locate(&mut self) {
-        let router = &self.router;
-        let clock = &router.casting().clock;
-        let time_left = |cast: &Queued| {
-            CAST_WAIT_MAX.saturating_sub(clock.lock().elapsed_since(cast.metadata.accepted_at))
+        let router = Arc::clone(&self.router);
+        let Casting { clock, supervision_changed, .. } = router.casting();
+        let changed = supervision_changed.notified();
+        if router.context.is_closed() {
+            return router.abandon();
+        }
+
+        let began = Instant::now();
+        let is_supervised = self.is_supervised();
+        let limit = if is_supervised {
+            self.time_to_report()
+        } else {
+            clock.lock().start();
+            let oldest = router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
+            oldest.map_or(Duration::ZERO, |accepted_at| clock.lock().time_left(accepted_at))
         };
-        let is_restarting = || router.context.locator.is_restarting(&router.key);
-        clock.lock().start();
-        let limit = router.route.lock().oldest().map_or(Duration::ZERO, time_left);
-        let limit = if limit.is_zero() && is_restarting() { CAST_WAIT_MAX } else { limit };
+
         let locating = router.context.locator.locate(&router.key, Need::Mailbox);
-        match timeout(limit, locating).await {
-            Ok(Ok(location)) => {
-                let bound = router.bind(location);
-                router.route.lock().located(bound);
-                clock.lock().stop();
-                self.refusal = None;
-                return;
-            }
-            Ok(Err(error)) => {
-                let callers = router.route.lock().take_callers();
-                for caller in callers {
-                    drop(caller.send(Err(error.clone())));
-                }
-                self.refusal = Some(error);
-                sleep(START_PAUSE).await;
-            }
-            Err(_) => {}
+        let found = interruptible(locating, changed, limit).await;
+        if let Some(Err(error)) = &found {
+            self.on_refusal(error).await;
         }
         clock.lock().stop();
-        if is_restarting() {
+        if is_supervised {
+            self.note_waited(began.elapsed());
+        }
+
+        if let Some(Ok(location)) = found {
+            let bound = router.bind(location);
+            router.route.lock().located(bound);
+            self.refusal = None;
+        } else if !self.is_supervised() {
+            self.drop_expired();
+        }
+    }
+
+    /// Whether a supervisor is going to start an instance that can take the casts.
+    fn is_supervised(&self) -> bool {
+        self.refusal.is_none() && self.router.context.locator.is_supervised(&self.router.key)
+    }
+
+    async fn on_refusal(&mut self, error: &RefError) {
+        let router = &self.router;
+        let callers = router.route.lock().take_callers();
+        for caller in callers {
+            drop(caller.send(Err(error.clone())));
+        }
+
+        self.refusal = Some(error.clone());
+        if router.context.locator.is_gone(&router.key) {
+            router.on_child_removed();
+        } else {
+            sleep(START_PAUSE).await;
+        }
+    }
+
+    fn drop_expired(&self) {
+        let router = &self.router;
+        let Casting { clock, removal_count, .. } = router.casting();
+        let is_expired =
+            |cast: &Queued| clock.lock().time_left(cast.metadata.accepted_at).is_zero();
+        let expired = router.route.lock().expire(is_expired);
+        let Some(oldest) = expired.first() else { return };
+
+        let is_removed = clock.lock().was_removed_since(oldest.metadata.accepted_at);
+        if is_removed {
+            removal_count.fetch_add(1, Ordering::Release);
+        }
+
+        let reason = if is_removed && router.context.node.is_leaving() {
+            DeadLetterReason::Shutdown
+        } else if is_removed {
+            DeadLetterReason::child_removed()
+        } else if let Some(error) = &self.refusal {
+            DeadLetterReason::CannotStart(error.to_string())
+        } else {
+            DeadLetterReason::NoOwner
+        };
+        router.drop_casts(expired, &reason);
+    }
+
+    /// Waits until an instance has left `init`, or is no longer the current one.
+    async fn wait_for_init(&mut self, bound: &Binding) {
+        let router = Arc::clone(&self.router);
+        let Router { context, key, .. } = &*router;
+        let mut init = pin!(bound.instance.until_init_ends(&context.node));
+        router.note_starting();
+
+        loop {
+            let changed = first(
+                router.casting().supervision_changed.notified(),
+                context.locator.changed(key),
+            );
+            if context.is_closed() {
+                return router.abandon();
+            }
+            if !context.locator.is_current(key, &bound.location) {
+                return;
+            }
+
+            let began = Instant::now();
+            let ended = interruptible(init.as_mut(), changed, self.time_to_report()).await;
+            self.note_waited(began.elapsed());
+            match ended {
+                Some(true) => return bound.note_started(),
+                Some(false) => {
+                    return router.on_refused(bound.instance.pid(), &mut self.retry).await;
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn time_to_report(&self) -> Duration {
+        CAST_WAIT_MAX.saturating_sub(self.waited)
+    }
+
+    /// Reports a wait for a start each time that it has lasted for another [`CAST_WAIT_MAX`], and logs it once.
+    fn note_waited(&mut self, time: Duration) {
+        self.waited += time;
+        if self.waited < CAST_WAIT_MAX {
             return;
         }
-        let expired = router.route.lock().expire(|cast| time_left(cast).is_zero());
-        let cannot_start = |error: &RefError| DeadLetterReason::CannotStart(error.to_string());
-        router.drop_casts(
-            expired,
-            &self.refusal.as_ref().map_or(DeadLetterReason::NoOwner, cannot_start),
+        self.waited = Duration::ZERO;
+
+        let Router { context, key, .. } = &*self.router;
+        let address = context.address_of(key);
+        let queued = self.router.queued();
+        let why = format_args!("queued casts: {queued}");
+        context.node.report_problem(
+            Problem::error("LongWaitForStart", &address, &why).described(LONG_WAIT),
         );
+        if !std::mem::replace(&mut self.has_warned, true) {
+            tracing::warn!(node = %context.node.name(), address = %Escaped(&address), queued, "{LONG_WAIT}");
+        }
     }
 
     async fn send(&mut self, to: &Instance, mut cast: Queued) {
@@ -127,7 +242,7 @@ impl Driver {
             router.send(router.route.lock(), to, &mut **message, lane, Some(metadata.accepted_at))
         };
         match (sent, to) {
-            (Ok(()), _) => {}
+            (Ok(()), _) => self.waited = Duration::ZERO,
             (Err(Unsent::Closed), _) => {
                 router.route.lock().put_back(cast);
                 router.on_refused(to.pid(), &mut self.retry).await;
@@ -151,4 +266,17 @@ impl Driver {
             }
         }
     }
+}
+
+/// Returns the output of `work`, unless `changed` completes or `limit` elapses first.
+async fn interruptible<T>(
+    work: impl Future<Output = T>,
+    changed: impl Future<Output = ()>,
+    limit: Duration,
+) -> Option<T> {
+    let interrupted = async {
+        let _ = timeout(limit, changed).await;
+        None
+    };
+    first(async { Some(work.await) }, interrupted).await
 }

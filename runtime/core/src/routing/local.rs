@@ -1,7 +1,7 @@
 //! The addresses that mean something only on one node: a local name, and a child of a supervisor.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -10,6 +10,7 @@ use super::address::{AddressSpace, Space};
 use super::error::RefError;
 use super::locator::{Location, Locator, Need};
 use super::reference::{Ref, Referable};
+use super::router::Router;
 use crate::error::CallError;
 use crate::life::cell::AnyCell;
 use crate::message::erased::ActorType;
@@ -24,6 +25,11 @@ trait Instances: Send + Sync + 'static {
     fn current(&self, node: &Node, key: &str) -> Result<Option<AnyPid>, RefError>;
 
     fn changes<'a>(&'a self, node: &'a Node) -> &'a Notify;
+
+    fn is_reserved(&self, node: &Node, key: &str) -> bool;
+
+    /// Whether an instance is current even while it runs `init`.
+    fn includes_starting(&self) -> bool;
 }
 
 struct LocalNames;
@@ -39,22 +45,32 @@ impl Instances for LocalNames {
     fn changes<'a>(&'a self, node: &'a Node) -> &'a Notify {
         node.name_changes()
     }
+
+    fn is_reserved(&self, node: &Node, name: &str) -> bool {
+        node.is_name_reserved(name)
+    }
+
+    fn includes_starting(&self) -> bool {
+        true
+    }
 }
 
 /// The instance that a child spec has started last.
-#[derive(Default)]
-struct ChildInstance {
+#[derive(Debug, Default)]
+pub(crate) struct ChildInstance {
+    router: OnceLock<Weak<Router>>,
     state: Mutex<ChildState>,
     changes: Notify,
     /// Set if the `Ref` has another type than the spec.
     mismatch: Option<String>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct ChildState {
     pid: Option<AnyPid>,
     /// Whether no supervisor has the spec any more.
     is_removed: bool,
+    reservations: usize,
 }
 
 impl Instances for Arc<ChildInstance> {
@@ -63,7 +79,7 @@ impl Instances for Arc<ChildInstance> {
             return Err(RefError::Mismatch(why.clone()));
         }
         match &*self.state.lock() {
-            ChildState { pid: None, is_removed: true } => Err(CallError::NoProc.into()),
+            ChildState { pid: None, is_removed: true, .. } => Err(CallError::NoProc.into()),
             // A caller may learn that the child's node is lost before the monitor has fired.
             ChildState { pid, .. } => Ok(pid.clone().filter(|pid| {
                 pid.is_local()
@@ -75,9 +91,29 @@ impl Instances for Arc<ChildInstance> {
     fn changes<'a>(&'a self, _: &'a Node) -> &'a Notify {
         &self.changes
     }
+
+    fn is_reserved(&self, _: &Node, _: &str) -> bool {
+        self.state.lock().reservations > 0
+    }
+
+    fn includes_starting(&self) -> bool {
+        false
+    }
 }
 
 impl ChildInstance {
+    pub(super) fn reserve(&self) {
+        self.state.lock().reservations += 1;
+    }
+
+    pub(super) fn release(&self) {
+        self.state.lock().reservations -= 1;
+    }
+
+    pub(super) fn router(&self) -> Option<Arc<Router>> {
+        self.router.get()?.upgrade()
+    }
+
     fn change(&self, change: impl FnOnce(&mut ChildState)) {
         change(&mut self.state.lock());
         self.changes.notify_waiters();
@@ -97,7 +133,16 @@ impl ChildReporter {
         let space = Space::Private(node.instance().clone(), node.next_ref());
         let space =
             node.new_space(actor, space, locator(node, actor, Box::new(Arc::clone(&instance))));
-        (Self(instance), Ref::from_address(space.address(id)))
+
+        let address = space.address(id);
+        if let Ok(router) = address.router(actor) {
+            let _ = instance.router.set(Arc::downgrade(router));
+        }
+        (Self(instance), Ref::from_address(address))
+    }
+
+    pub(crate) fn instance(&self) -> Arc<ChildInstance> {
+        Arc::clone(&self.0)
     }
 
     pub(crate) fn note_started(&self, node: &Node, pid: &AnyPid) {
@@ -192,6 +237,14 @@ impl Locator for LocalLocator {
 
     fn has_candidates(&self, key: &str) -> bool {
         self.locate_now(key).is_some()
+    }
+
+    fn is_supervised(&self, key: &str) -> bool {
+        self.instances.is_reserved(&self.node, key)
+    }
+
+    fn needs_start_check(&self, _: &str) -> bool {
+        self.instances.includes_starting()
     }
 
     fn is_gone(&self, key: &str) -> bool {

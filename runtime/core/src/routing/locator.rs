@@ -15,8 +15,8 @@ use crate::proto::backoff::backoff_delay;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
-/// node. A cast also waits while a supervisor backs off before it restarts a singleton that has crashed. That
-/// extension ends when a start fails, so that the casts for a singleton that can never start do not wait forever.
+/// node. The time does not run while the address is supervised or an instance is in `init`; a wait of this length is
+/// then reported instead.
 pub const CAST_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A set of addresses. It is part of the encoding of a [`Ref`](crate::Ref), so variants are only appended.
@@ -65,10 +65,21 @@ pub trait Locator: Send + Sync + fmt::Debug {
     /// Whether a connected node runs an instance, or is ready to start one.
     fn has_candidates(&self, key: &str) -> bool;
 
-    /// Whether a supervisor is going to restart the last instance. Casts do not expire meanwhile.
-    fn is_restarting(&self, key: &str) -> bool {
+    /// Whether a supervisor runs an instance, or is going to start one. Casts do not expire meanwhile.
+    fn is_supervised(&self, key: &str) -> bool {
         let _ = key;
         false
+    }
+
+    /// Whether casts must wait for the `init` of an instance that this locator has found. They need not if it finds only
+    /// started instances, or if the instance's node keeps them through failed starts and limits their wait.
+    fn needs_start_check(&self, key: &str) -> bool {
+        self.is_supervised(key)
+    }
+
+    /// Called when the last supervisor of the address has removed its child, or has given up.
+    fn on_child_removed(&self, key: &str) {
+        let _ = key;
     }
 
     /// Whether the address will never have another instance, so that casts are refused instead of queued.

@@ -246,8 +246,9 @@ async fn send(
         } else {
             refuse_if_ancestor(router, None)?;
             let finding = timeout_at(found_by, router.pid(need));
+            let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
             // Boxed, so that the future of a call to a known instance stays small.
-            let found = Box::pin(Waiting::during(finding, || wait_for_key(None))).await;
+            let found = Box::pin(Waiting::during(finding, wait_in_router)).await;
             if timeout != NO_DEADLINE {
                 left = until.saturating_duration_since(Instant::now());
             }

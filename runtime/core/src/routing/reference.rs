@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::address::{Address, Space, bad_address};
 use super::error::RefError;
-use super::locator::{Namespace, Need};
+use super::locator::Namespace;
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
 use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
@@ -38,8 +38,7 @@ use crate::remote::decoding::decoding_node;
 /// | a keyed actor | `node.keyed(kind).get(key)` | yes |
 ///
 /// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
-/// - A **cast** never waits. While there is no instance, it is queued on this node for up to 30 s, and then becomes a
-///   [dead letter](Node::dead_letters).
+/// - A **cast** never waits. It is queued on this node until an instance can take it: see [Queued casts](#queued-casts).
 /// - A cast through `waiting()` waits for room in that queue: see [`WaitingCast`](crate::WaitingCast).
 ///
 /// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
@@ -68,6 +67,16 @@ use crate::remote::decoding::decoding_node;
 /// messages, except new calls to methods that take a `Reply`. If the tasks of two stopping actors call such methods on each
 /// other, both wait out their `shutdown` time, and their callers get `Down`. In a move or passivation, a call from
 /// `terminate` whose callee has not started fails with `Unavailable` after half of the time that is left.
+///
+/// # Queued casts
+///
+/// Casts for a supervised child stay on their sender's node until an instance has finished `init`. They do not expire
+/// while a supervisor is retrying, or is itself being restarted by a supervisor on its node. A wait of 30 s is reported as
+/// the problem `LongWaitForStart`. When the child is removed or its last supervisor gives up, the casts become
+/// [dead letters](Node::dead_letters), and senders that wait for room get `NoProc`. So they do when their node stops.
+///
+/// Other casts become dead letters after 30 s without an instance. That applies to a key that cannot start, a name that
+/// nobody supervises, a child that was stopped with `terminate_child`, and a local name whose supervisor is on another node.
 ///
 /// # Examples
 ///
@@ -257,7 +266,7 @@ impl<A: Referable> Ref<A> {
     /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
     pub async fn pid(&self) -> Result<Pid<A>, RefError> {
         let router = self.target().router(ActorType::of::<A>())?;
-        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.pid(Need::Started));
+        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.look_up());
         found
             .await
             .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
@@ -265,13 +274,14 @@ impl<A: Referable> Ref<A> {
     }
 
     /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
-    /// 256 KiB are queued for this address on this node.
+    /// 256 KiB are queued for this address on this node. Waiting senders take turns in their order of arrival. While an
+    /// instance runs `init`, which may depend on the sender, an actor waits only at 16,384 casts or 16 MiB.
     ///
     /// `cart.waiting().add(item)` does the same with the actor's own methods; see [`WaitingCast`](crate::WaitingCast).
     /// Deadlocks are reported as for [`Pid::cast_wait`].
     ///
     /// # Errors
-    /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down; the message was not sent. An actor that
+    /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down or the child was removed; the message was not sent. An actor that
     /// would wait for room in its own mailbox gets `BadMessage`.
     ///
     /// # Cancel safety

@@ -1,17 +1,20 @@
-//! The router of one address, as its senders use it. While the router is bound to an instance and nothing is queued,
+//! The router of one address, as its senders use it. While the router is bound to a started instance and nothing is queued,
 //! senders send directly. Otherwise they queue their casts, and `driver` sends them.
 
+use std::future::{pending, poll_fn};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use super::address::{Context, Space};
-use super::budget::{Room, Share};
+use super::budget::{Room, Share, Turn};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
+use super::first::first;
 use super::locator::{Location, Need, Retry};
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
@@ -56,12 +59,20 @@ pub(super) struct Casting {
     id: u64,
     share: Arc<Share>,
     pub(super) clock: Mutex<WaitClock>,
+    /// Tells the driver to check again whether its casts may keep waiting.
+    pub(super) supervision_changed: Notify,
+    /// Notified when the driver begins to wait for an `init`.
+    starting: Notify,
+    /// How often the queue was dropped because its child was removed. Each time, the waiting senders fail.
+    pub(super) removal_count: AtomicU64,
 }
 
 /// The instance to which a router sends.
 pub(super) struct Binding {
     pub(super) instance: Instance,
-    location: Location,
+    pub(super) location: Location,
+    /// Set until the instance is known to have started.
+    is_unconfirmed: AtomicBool,
 }
 
 /// A [`Pid`] of the router's actor type.
@@ -136,13 +147,14 @@ impl Router {
     }
 
     pub(super) fn bind(&self, location: Location) -> Arc<Binding> {
-        let Context { node, actor, .. } = &*self.context;
+        let Context { node, actor, locator, .. } = &*self.context;
         let cell = node.cell_of(&location.pid).and_then(AnyCell::into_record);
         let instance = match cell.filter(|cell| cell.actor_type().id == actor.id) {
             Some(cell) => Instance::Local(cell),
             None => Instance::Remote(node.bind(&location.pid)),
         };
-        Arc::new(Binding { instance, location })
+        let is_unconfirmed = instance.may_be_starting() && locator.needs_start_check(&self.key);
+        Arc::new(Binding { instance, location, is_unconfirmed: is_unconfirmed.into() })
     }
 
     /// Locks the route, and forgets an instance that is out of date.
@@ -195,10 +207,11 @@ impl Router {
             let bound = match self.access() {
                 Access::Bound(bound) => bound,
                 Access::Locate => return self.locate(need).await,
-                Access::Wait(admitted) => match admitted.await {
-                    Ok(bound) => bound?,
-                    Err(_) => continue,
-                },
+                Access::Wait(admitted) => {
+                    let early = async { Ok(Ok(self.admit_during_init(false).await)) };
+                    let Ok(bound) = first(admitted, early).await else { continue };
+                    bound?
+                }
             };
             if bound.meets(need) {
                 return Ok(bound.instance.clone());
@@ -214,6 +227,51 @@ impl Router {
                 return Ok(bound.instance.clone());
             }
             self.unbind(bound.instance.pid());
+        }
+    }
+
+    /// Completes if an actor must not wait behind casts that wait for `init`, because that could deadlock. That is so if it
+    /// only asks for the pid, or if it is the starting instance, whose call to itself then fails at once.
+    async fn admit_during_init(self: &Arc<Self>, only_looks_up: bool) -> Arc<Binding> {
+        if current_actor().is_none() {
+            return pending().await;
+        }
+
+        loop {
+            let next_start = self.casting().starting.notified();
+            let admitted = poll_fn(|task| {
+                let Some(bound) = self.starting() else { return Poll::Pending };
+                let is_caller = matches!(&bound.instance, Instance::Local(cell)
+                    if cell.activity().is_some_and(|activity| activity.is_woken_by(task.waker())));
+                if only_looks_up || is_caller { Poll::Ready(Some(bound)) } else { Poll::Pending }
+            });
+            let changed = async {
+                next_start.await;
+                None
+            };
+            if let Some(bound) = first(admitted, changed).await {
+                return bound;
+            }
+        }
+    }
+
+    /// Waits for a pid for a link or a monitor.
+    pub(super) async fn look_up(self: &Arc<Self>) -> Result<Instance, RefError> {
+        let early = async { Ok(self.admit_during_init(true).await.instance.clone()) };
+        first(self.pid(Need::Started), early).await
+    }
+
+    /// The current instance, if casts wait for its `init`.
+    fn starting(&self) -> Option<Arc<Binding>> {
+        self.route.lock().target().filter(|bound| bound.is_starting()).cloned()
+    }
+
+    /// What a sender that waits in this router is waiting for.
+    pub(super) fn callee(&self) -> Callee {
+        match self.target() {
+            Some(Instance::Local(cell)) => Callee::Local(cell),
+            Some(Instance::Remote(pid)) => Callee::Remote(pid),
+            None => Callee::Key(self.context.address_of(&self.key)),
         }
     }
 
@@ -267,6 +325,15 @@ impl Router {
 }
 
 impl Binding {
+    /// Whether casts must still wait for the instance's `init`.
+    pub(super) fn is_starting(&self) -> bool {
+        self.is_unconfirmed.load(Ordering::Acquire) && self.instance.may_be_starting()
+    }
+
+    pub(super) fn note_started(&self) {
+        self.is_unconfirmed.store(false, Ordering::Release);
+    }
+
     fn meets(&self, need: Need) -> bool {
         need == Need::Mailbox || self.location.has_started
     }
@@ -294,55 +361,66 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), CastError> {
-        let method = message.called();
+        tokio::task::coop::consume_budget().await;
+        let Casting { share, removal_count, .. } = self.casting();
+        let removals_before = removal_count.load(Ordering::Acquire);
+
+        let mut sent = if share.has_waiters() { None } else { self.send_directly(message) };
         loop {
-            tokio::task::coop::consume_budget().await;
-            if !self.casting().share.is_short() {
-                self.wait_for_room(method).await?;
+            match sent {
+                Some(Ok(())) => return Ok(()),
+                Some(Err(Unsent::Closed)) => return Err(CastError::NoProc),
+                Some(Err(Unsent::Invalid(error))) => return Err(error),
+                Some(Err(Unsent::Full | Unsent::QueueFull)) | None => {}
             }
+
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
-            // there.
-            let sent = match self.try_cast(message) {
+            // there. The wait is boxed, so that the future of a cast that need not wait stays small.
+            let _turn = Box::pin(self.wait_for_room(message.called())).await?;
+            if removal_count.load(Ordering::Acquire) != removals_before {
+                return Err(CastError::NoProc);
+            }
+            sent = Some(match self.try_cast(message) {
                 Err(Unsent::Full) => self.enqueue(message),
                 other => other,
-            };
-            match sent {
-                Ok(()) => return Ok(()),
-                Err(Unsent::Full | Unsent::QueueFull) => self.wait_for_room(method).await?,
-                Err(Unsent::Closed) => return Err(CastError::NoProc),
-                Err(Unsent::Invalid(error)) => return Err(error),
-            }
+            });
         }
     }
 
-    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
-        let receiver = || match self.target() {
-            Some(Instance::Local(cell)) => Callee::Local(cell),
-            Some(Instance::Remote(pid)) => Callee::Remote(pid),
-            None => Callee::Key(self.context.address_of(&self.key)),
+    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<Turn<'_>, CastError> {
+        let share = &self.casting().share;
+        let extra_room = async {
+            if current_actor().is_none() {
+                return pending().await;
+            }
+            share.wait_for_extra_room(&|| self.starting().is_some()).await
         };
+
         let full = || {
             let Instance::Local(cell) = self.target()? else { return None };
             let Fill { len, capacity, .. } = cell.fill();
             let refuses = matches!(self.context.actor.overflow, Overflow::Refuse | Overflow::Wait);
             (refuses && len >= capacity).then_some(cell as _)
         };
-        wait_for_room(pin!(self.casting().share.wait_for_room()), method, receiver, full).await
+        let room = pin!(first(share.wait_for_room(), extra_room));
+        wait_for_room(room, method, || self.callee(), full).await
     }
 
     fn try_cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        self.send_directly(message).unwrap_or_else(|| self.enqueue(message))
+    }
+
+    /// Returns `None` if the cast must be queued.
+    fn send_directly(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Option<Result<(), Unsent>> {
         let route = self.lock_current();
-        let Some(bound) = route.direct().cloned() else {
-            drop(route);
-            return self.enqueue(message);
-        };
+        let bound = route.direct().filter(|bound| !bound.is_starting()).cloned()?;
         let lane = LaneKey::of_sender().to(self.context.actor);
         match self.send(route, &bound.instance, message, lane, None) {
             Err(Unsent::Closed) => {
                 self.unbind(bound.instance.pid());
-                self.enqueue(message)
+                None
             }
-            other => other,
+            other => Some(other),
         }
     }
 
@@ -423,6 +501,9 @@ impl Router {
             id: self.context.register(Arc::downgrade(self)),
             share: Share::of(&self.context.budget),
             clock: Mutex::default(),
+            supervision_changed: Notify::new(),
+            starting: Notify::new(),
+            removal_count: AtomicU64::new(0),
         })
     }
 
@@ -444,7 +525,7 @@ fn encoded_len(context: &Context, message: &dyn AnyMessage) -> Result<usize, Cas
     if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }
 }
 
-/// Returned casts, and shutdown.
+/// Returned casts, supervision, and shutdown.
 impl Router {
     pub(super) fn on_returned(
         self: Arc<Self>,
@@ -495,10 +576,32 @@ impl Router {
         if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
     }
 
+    /// Wakes the actors that must not wait for the `init` that has begun.
+    pub(super) fn note_starting(self: &Arc<Self>) {
+        let Casting { share, starting, .. } = self.casting();
+        share.note_starting();
+        starting.notify_waiters();
+    }
+
+    pub(super) fn wake_driver(&self) {
+        if let Some(casting) = self.casting.get() {
+            casting.supervision_changed.notify_waiters();
+        }
+    }
+
+    /// Makes the accepted casts expire as soon as the address has neither an instance nor a supervisor.
+    pub(super) fn on_child_removed(&self) {
+        if let Some(casting) = self.casting.get() {
+            casting.clock.lock().note_removal();
+        }
+        self.wake_driver();
+    }
+
     /// Drops the queued casts, because the node shuts down.
     pub(super) fn abandon(&self) {
         let casts = self.route.lock().take_casts();
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
+        self.wake_driver();
     }
 }
 

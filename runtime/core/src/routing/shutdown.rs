@@ -100,7 +100,7 @@ impl Node {
         self.routing_peers().into_iter().all(|peer| Receipt::for_all(peer).is_confirmed())
     }
 
-    fn routing_peers(&self) -> Vec<Arc<Peer>> {
+    pub(super) fn routing_peers(&self) -> Vec<Arc<Peer>> {
         let nodes = self.nodes().into_iter().chain(self.hidden_nodes());
         nodes.filter_map(|it| self.connected_peer(&it)).collect()
     }

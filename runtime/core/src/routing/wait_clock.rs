@@ -1,16 +1,20 @@
-//! The clock by which a router's casts expire. It runs only while the router has no instance, so a cast does not age
-//! while it waits for a busy actor, and keeps its age when an instance returns it.
+//! The clock by which a router's casts expire. It runs only while the address has neither an instance nor a supervisor,
+//! so a cast does not age while it waits for a busy or restarting actor, and keeps its age when an instance returns it.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::locator::CAST_WAIT_MAX;
+
 #[derive(Debug, Default)]
 pub(super) struct WaitClock {
     /// The sum of the waits that have ended.
     earlier: Duration,
     running_since: Option<Instant>,
+    /// The reading after the latest removal of the supervised child.
+    removed_at: Stamp,
 }
 
 /// A reading of a [`WaitClock`], in milliseconds. It is sent in headers.
@@ -31,8 +35,19 @@ impl WaitClock {
         Stamp(u64::try_from(self.total().as_millis()).unwrap_or(u64::MAX))
     }
 
-    pub(super) fn elapsed_since(&self, stamp: Stamp) -> Duration {
-        self.total().saturating_sub(Duration::from_millis(stamp.0))
+    /// Uses up the time of all casts that were accepted so far, including those that another node has yet to return.
+    pub(super) fn note_removal(&mut self) {
+        self.earlier += CAST_WAIT_MAX;
+        self.removed_at = self.now();
+    }
+
+    pub(super) fn was_removed_since(&self, stamp: Stamp) -> bool {
+        stamp < self.removed_at
+    }
+
+    /// How much longer a cast that was accepted at `stamp` may wait.
+    pub(super) fn time_left(&self, stamp: Stamp) -> Duration {
+        CAST_WAIT_MAX.saturating_sub(self.total().saturating_sub(Duration::from_millis(stamp.0)))
     }
 
     fn total(&self) -> Duration {

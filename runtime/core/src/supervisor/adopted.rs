@@ -3,7 +3,9 @@
 use super::child::ChildSpec;
 use super::handover::Slot;
 use super::placement::Assignment;
+use super::reservations::Reservations;
 use crate::identity::NodeId;
+use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
@@ -19,6 +21,9 @@ pub(super) struct ChildRecord {
     pub(super) previous: Option<RemoteInstance>,
     /// What has gone wrong since the latest successful start.
     pub(super) setbacks: Option<Box<Setbacks>>,
+    pub(super) reservations: Option<Box<Reservations>>,
+    /// Whether any start has succeeded.
+    pub(super) has_started: bool,
 }
 
 /// An instance of a child on another node.
@@ -40,9 +45,18 @@ pub(super) struct Setbacks {
 }
 
 impl ChildRecord {
-    pub(super) fn new(spec: ChildSpec) -> Self {
+    pub(super) fn new(spec: ChildSpec, node: &Node) -> Self {
+        let reservations = Reservations::of(&spec, node);
         let slot = spec.handover.then(Slot::default);
-        Self { spec, slot, assignment: None, previous: None, setbacks: None }
+        Self {
+            spec,
+            slot,
+            assignment: None,
+            previous: None,
+            setbacks: None,
+            reservations,
+            has_started: false,
+        }
     }
 
     /// The latest instance, if it may be running on another node without its link.

@@ -23,7 +23,7 @@ use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
-use crate::routing::local::ChildReporter;
+use crate::routing::local::{ChildInstance, ChildReporter};
 use crate::routing::reference::{Ref, Referable};
 
 /// How long a child may take to stop by default. Source: OTP.
@@ -71,6 +71,8 @@ pub struct ChildSpec {
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
     pub(super) names: SpawnNames,
+    /// The addresses that [`ChildSpec::with_ref`] has created.
+    pub(super) refs: Vec<Arc<ChildInstance>>,
     pub(super) on_conflict: OnConflict,
     pub(super) start: Arc<Start>,
     /// Set by [`spec_on`].
@@ -161,6 +163,7 @@ impl ChildSpec {
             placement,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             names: SpawnNames::default(),
+            refs: Vec::new(),
             on_conflict: OnConflict::Exit,
             start,
             encode: None,
@@ -333,7 +336,8 @@ impl ChildSpec {
         (self.reporting_to(Arc::new(reporter)), child)
     }
 
-    fn reporting_to(self, reporter: Arc<ChildReporter>) -> Self {
+    fn reporting_to(mut self, reporter: Arc<ChildReporter>) -> Self {
+        self.refs.push(reporter.instance());
         let inner = self.start;
         let start = move |start: ChildStart| -> BoxFuture<'static, _> {
             let (node, reporter, started) =

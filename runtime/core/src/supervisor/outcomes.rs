@@ -31,6 +31,7 @@ impl Supervisor {
         let Input::StartFailed { error, .. } = report else {
             record.setbacks = None;
             if let Input::Started { pid, .. } = report {
+                record.has_started = true;
                 let instance = || RemoteInstance { pid: pid.clone(), epoch: pid.home().epoch() };
                 record.previous = (!pid.is_local()).then(instance);
                 if record.spec.is_placed() {

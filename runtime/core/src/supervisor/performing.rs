@@ -34,9 +34,9 @@ pub(super) fn record_in_journal(
 }
 
 impl Supervisor {
-    pub(super) fn add_record(&mut self, spec: ChildSpec) -> ChildKey {
+    pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
-        self.records.insert(key, ChildRecord::new(spec));
+        self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
     }
 
@@ -60,6 +60,7 @@ impl Supervisor {
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let about = self.state.child_of(&input);
+        self.inherit_reservations(&input);
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
         // Do this before performing the outputs, so that the next placement does not count this child.
@@ -74,7 +75,14 @@ impl Supervisor {
         // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
         // giving up.
         self.withdraw_unwanted(about);
-        let deferrable = self.state.deferrable_start().filter(|key| !self.affects_election(*key));
+        if let Some(key) = about {
+            self.update_reservations(key, cx.node());
+        }
+
+        let deferrable = self.state.deferrable_start().filter(|key| {
+            !self.affects_election(*key)
+                && !self.records.get(key).is_some_and(ChildRecord::has_inherited)
+        });
         self.reports.set_started_urgent(deferrable.is_none());
         for output in outbox {
             self.perform(output, cx);
@@ -159,7 +167,10 @@ impl Supervisor {
 
     fn perform(&mut self, output: Output, cx: &Cx<Self>) {
         match output {
-            Output::Start { key } => self.start_child_task(key, cx),
+            Output::Start { key } => {
+                self.update_reservations(key, cx.node());
+                self.start_child_task(key, cx);
+            }
             Output::Cancel { key, shutdown } => {
                 if let Some(cancel) = self.cancels.remove(&key) {
                     let _ = cancel.send(shutdown);
@@ -174,7 +185,8 @@ impl Supervisor {
                     self.withdraw(key);
                 }
                 self.release_assignment(key);
-                if let Some(record) = self.records.remove(&key) {
+                if let Some(mut record) = self.records.remove(&key) {
+                    self.cancel_reservations(key, &mut record);
                     record.discard(cx.pid().any());
                 }
             }
@@ -187,7 +199,7 @@ impl Supervisor {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 if cause == ExitCause::Intensity {
-                    self.has_given_up = true;
+                    self.branch.note_given_up();
                     if let Some(cell) = cx.node().cell_of(supervisor.any()) {
                         report_interrupted(cell.core());
                     }

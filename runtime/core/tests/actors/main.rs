@@ -52,6 +52,7 @@ mod phases;
 mod pids;
 mod planned_child;
 mod puppet;
+mod queued_casts;
 mod remote;
 mod resources;
 mod spawn_asked;

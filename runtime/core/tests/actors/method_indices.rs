@@ -268,7 +268,7 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[7, 13],
+        &[8, 13],
         &b".named-values"[..],
         &[8],
         b".notices",
@@ -276,6 +276,8 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
         b".release-0.1.4",
         &[8],
         b".returns",
+        &[7],
+        b".starts",
         &[16],
         b".traced-requests",
         &[12],

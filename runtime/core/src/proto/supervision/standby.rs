@@ -42,13 +42,22 @@ impl State {
 
     /// Whether the supervisor runs this child, or will start it without being asked to.
     pub(crate) fn wants(&self, key: ChildKey) -> bool {
-        // A child is briefly `Stopped` while its group is being restarted.
-        let is_wanted = |child: &Child| {
-            child.status != ChildStatus::Stopped || self.tracks.is_busy(self.track_of(key))
-        };
         !self.phase.is_shutting_down()
-            && self.children.get(key).is_some_and(is_wanted)
+            && self.is_wanted(key)
             && !self.has_earlier_sibling(key, Child::is_standby)
+    }
+
+    /// Like [`State::wants`], but regardless of a shutdown and of the child's siblings.
+    pub(crate) fn is_wanted(&self, key: ChildKey) -> bool {
+        // A child is briefly `Stopped` while its group is being restarted.
+        self.children
+            .get(key)
+            .is_some_and(|child| child.status != ChildStatus::Stopped || self.is_busy(key))
+    }
+
+    /// Whether an operation is in progress on the child or its restart group.
+    pub(crate) fn is_busy(&self, key: ChildKey) -> bool {
+        self.tracks.is_busy(self.track_of(key))
     }
 
     /// Whether the child's restart group has an earlier child that matches `predicate`.

@@ -1,0 +1,188 @@
+//! How a supervisor tells routers that an address will have another instance, or that its child is gone.
+//!
+//! Casts do not expire while a reservation of their address is held. Reservations of local addresses are counted on their
+//! node. For a cluster name, every node sees the supervisor in the group of the name's candidates.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::address::{Routing, Space};
+use super::local::ChildInstance;
+use super::locator::{Locator, Namespace};
+use super::router::Router;
+use crate::node::Node;
+use crate::node::registry::Candidacy;
+use crate::ordered::OrdMap;
+use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
+use crate::remote::wire::Header;
+
+/// An address of a supervised child.
+#[derive(Debug)]
+pub(crate) enum ChildAddress {
+    LocalName(String),
+    ClusterName(String),
+    Ref(Arc<ChildInstance>),
+}
+
+/// A supervisor's promise to start an instance at an address. It is released when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    node: Node,
+    address: ChildAddress,
+    is_held: bool,
+    /// Makes the reservation of a cluster name visible.
+    membership: Option<Box<dyn Candidacy>>,
+}
+
+/// The number of held reservations for each local name that has any.
+#[derive(Default)]
+struct ReservedNames(Mutex<OrdMap<String, usize>>);
+
+impl Reservation {
+    /// Creates a reservation that is not held yet.
+    pub(crate) const fn new(node: Node, address: ChildAddress) -> Self {
+        Self { node, address, is_held: false, membership: None }
+    }
+
+    pub(crate) const fn address(&self) -> &ChildAddress {
+        &self.address
+    }
+
+    pub(crate) const fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    pub(crate) fn hold(&mut self, supervisor: &AnyPid) {
+        if std::mem::replace(&mut self.is_held, true) {
+            return;
+        }
+
+        let node = &self.node;
+        match &self.address {
+            ChildAddress::LocalName(name) => {
+                let names = node.extension(ReservedNames::default);
+                *names.0.lock().entry(name.clone()).or_default() += 1;
+            }
+            ChildAddress::ClusterName(name) => {
+                let Some(registry) = node.registry() else { return };
+                self.membership = registry.stand(node, name, supervisor, Box::new(|| ()));
+                if let Some(membership) = &mut self.membership {
+                    membership.reserve();
+                }
+            }
+            ChildAddress::Ref(child) => child.reserve(),
+        }
+        self.wake_routers();
+    }
+
+    /// Lets the casts for the address expire in the usual time.
+    pub(crate) fn release(&mut self) {
+        if !std::mem::take(&mut self.is_held) {
+            return;
+        }
+
+        match &self.address {
+            ChildAddress::LocalName(name) => {
+                let Some(names) = self.node.find_extension::<ReservedNames>() else { return };
+                let mut counts = names.0.lock();
+                if let Some(count @ 2..) = counts.remove(name) {
+                    counts.insert(name.clone(), count - 1);
+                }
+            }
+            ChildAddress::ClusterName(_) => self.membership = None,
+            ChildAddress::Ref(child) => child.release(),
+        }
+        self.wake_routers();
+    }
+
+    /// Turns the casts that wait for the address into dead letters, unless another supervisor has the same child.
+    pub(crate) fn cancel(mut self) {
+        self.release();
+
+        if let ChildAddress::ClusterName(name) = &self.address {
+            return self.node.announce_removal(name);
+        }
+        for router in self.local_routers() {
+            if !router.context.locator.is_supervised(&router.key) {
+                router.on_child_removed();
+            }
+        }
+    }
+
+    fn wake_routers(&self) {
+        for router in self.local_routers() {
+            router.wake_driver();
+        }
+    }
+
+    fn local_routers(&self) -> Vec<Arc<Router>> {
+        match &self.address {
+            ChildAddress::LocalName(name) => {
+                self.node.routers_of(&Space::LocalNames(self.node.instance().clone()), name)
+            }
+            ChildAddress::ClusterName(_) => Vec::new(),
+            ChildAddress::Ref(child) => Vec::from_iter(child.router()),
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+impl Node {
+    /// Tells the routers of a singleton that it has got its first supervisor, or has lost its last.
+    #[doc(hidden)]
+    pub fn note_supervisors_changed(&self, name: &str) {
+        for router in self.routers_of(&Space::Cluster(singletons()), name) {
+            router.wake_driver();
+        }
+    }
+
+    /// Handles [`Header::ChildRemoved`].
+    pub(crate) fn on_singleton_removed(&self, name: &str) {
+        for router in self.routers_of(&Space::Cluster(singletons()), name) {
+            router.on_child_removed();
+        }
+        if let Some(locator) = self.singleton_locator() {
+            locator.on_child_removed(name);
+        }
+    }
+
+    pub(super) fn is_name_reserved(&self, name: &str) -> bool {
+        let names = self.find_extension::<ReservedNames>();
+        names.is_some_and(|names| names.0.lock().contains_key(name))
+    }
+
+    /// A node that shuts down announces nothing, because its replacement may run the singleton.
+    fn announce_removal(&self, name: &str) {
+        if self.is_leaving()
+            || self.singleton_locator().is_none_or(|locator| locator.is_supervised(name))
+        {
+            return;
+        }
+
+        self.on_singleton_removed(name);
+        let notice = Header::ChildRemoved { name: name.to_owned() };
+        for peer in self.routing_peers().iter().filter(|peer| peer.reports_starts()) {
+            peer.send_notice(LaneKey::RETURNS, &notice);
+        }
+    }
+
+    fn singleton_locator(&self) -> Option<Arc<dyn Locator>> {
+        self.registry()?.locator(self, &singletons(), "")
+    }
+
+    fn routers_of(&self, space: &Space, key: &str) -> Vec<Arc<Router>> {
+        let routing = self.find_extension::<Routing>();
+        routing.map(|routing| routing.routers_of(space, key)).unwrap_or_default()
+    }
+}
+
+fn singletons() -> Namespace {
+    Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned())
+}

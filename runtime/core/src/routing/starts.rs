@@ -1,0 +1,85 @@
+//! Finds out whether an instance on any node has finished `init`.
+//!
+//! The sender asks before it sends. If a starting instance returned casts instead, it could accept a later cast while an
+//! earlier one is on its way back.
+
+use std::sync::Arc;
+use std::task::Waker;
+
+use tokio::sync::oneshot;
+
+use super::router::Instance;
+use crate::error::CallError;
+use crate::life::cell::AnyCell;
+use crate::node::Node;
+use crate::panics::send_answer;
+use crate::remote::carrier::LaneKey;
+use crate::remote::decoding::Source;
+use crate::remote::peer::Peer;
+use crate::remote::slots::ReplySlot;
+use crate::remote::wire::{CallRef, Header};
+
+/// Receives the answer to [`Header::AwaitStart`].
+struct StartSlot(oneshot::Sender<bool>);
+
+impl ReplySlot for StartSlot {
+    fn fill(self: Box<Self>, _: Source<'_>, answer: Result<&[u8], CallError>) -> Option<Waker> {
+        send_answer(self.0, answer.is_ok());
+        None
+    }
+}
+
+impl Instance {
+    /// Whether the instance may be in `init`. A node of release 0.1.4 cannot be asked, so its instances count as started.
+    /// It keeps the casts of a singleton that fails to start in a backlog.
+    pub(super) fn may_be_starting(&self) -> bool {
+        match self {
+            Self::Local(cell) => !cell.core().has_started(),
+            Self::Remote(pid) => pid.home().reports_starts(),
+        }
+    }
+
+    /// Waits until the instance has started. Returns `false` if it has exited, or if its session is lost.
+    pub(super) async fn until_init_ends(&self, node: &Node) -> bool {
+        match self {
+            Self::Local(cell) => cell.core().until_init_ends().await,
+            Self::Remote(pid) => {
+                let peer = pid.home();
+                let call = node.next_call();
+                let (sender, answer) = oneshot::channel();
+                peer.wait_for(call, Box::new(StartSlot(sender)));
+                let _forget = peer.slot_guard(call);
+
+                let header = Header::AwaitStart { call, to: pid.serial() };
+                peer.send_in_order(LaneKey::RETURNS, &header).is_ok() && answer.await == Ok(true)
+            }
+        }
+    }
+}
+
+impl Peer {
+    /// Whether the peer is connected, and knows [`Header::AwaitStart`] and [`Header::ChildRemoved`].
+    pub(super) fn reports_starts(&self) -> bool {
+        self.session().is_some_and(|session| session.schemas.reports_starts)
+    }
+
+    /// Handles [`Header::AwaitStart`].
+    pub(crate) fn on_await_start(self: &Arc<Self>, node: &Node, serial: u64, call: CallRef) {
+        let actor = node.cell(serial).and_then(AnyCell::into_record);
+        if actor.as_ref().is_some_and(|actor| actor.core().has_started()) {
+            return self.acknowledge(call);
+        }
+
+        let peer = Arc::clone(self);
+        node.run(async move {
+            if let Some(actor) = actor
+                && actor.core().until_init_ends().await
+            {
+                peer.acknowledge(call);
+            } else {
+                let refusal = Header::ReplyError { call, error: CallError::NoProc };
+                peer.send_notice(LaneKey::RETURNS, &refusal);
+            }
+        });
+    }
+}

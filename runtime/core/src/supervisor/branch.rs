@@ -1,0 +1,134 @@
+//! Passes the [`Reservation`]s of an exiting supervisor to the supervisor above it, which may restart it.
+//!
+//! The two need not be parent and child: the supervisor of an actor's owned children exits and restarts with that actor.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+use crate::node::Node;
+use crate::ordered::OrdMap;
+use crate::pid::AnyPid;
+use crate::routing::reservation::{ChildAddress, Reservation};
+
+/// A supervisor's place in the tree of its node. It is dropped after those of all supervisors below it.
+#[derive(Debug)]
+pub(super) struct Branch {
+    node: Node,
+    supervisor: AnyPid,
+    above: Option<Above>,
+    /// What the supervisors below have left.
+    left: Mutex<Vec<Left>>,
+    /// What this supervisor leaves.
+    leaving: Mutex<Vec<Reservation>>,
+    has_given_up: AtomicBool,
+}
+
+/// The nearest supervisor among the ancestors.
+#[derive(Debug)]
+struct Above {
+    branch: Arc<Branch>,
+    /// Its child on the path to the supervisor below.
+    child: AnyPid,
+}
+
+/// The reservations of a supervisor that has exited with `child`, or is that child.
+#[derive(Debug)]
+pub(super) struct Left {
+    pub(super) child: AnyPid,
+    pub(super) reservations: Vec<Reservation>,
+}
+
+/// The branches of a node, by the serial of their supervisor.
+#[derive(Default)]
+struct Branches(Mutex<OrdMap<u64, Weak<Branch>>>);
+
+impl Branch {
+    pub(super) fn new(node: &Node, supervisor: AnyPid) -> Arc<Self> {
+        let branches = node.extension(Branches::default);
+        let branch = Arc::new(Self {
+            node: node.clone(),
+            above: branches.above(node, supervisor.clone()),
+            supervisor,
+            left: Mutex::default(),
+            leaving: Mutex::default(),
+            has_given_up: AtomicBool::new(false),
+        });
+        branches.0.lock().insert(branch.supervisor.serial(), Arc::downgrade(&branch));
+        branch
+    }
+
+    pub(super) fn take_left(&self) -> Vec<Left> {
+        std::mem::take(&mut self.left.lock())
+    }
+
+    pub(super) fn add_left(&self, left: Left) {
+        self.left.lock().push(left);
+    }
+
+    pub(super) fn leave(&self, reservations: impl Iterator<Item = Reservation>) {
+        self.leaving.lock().extend(reservations);
+    }
+
+    pub(super) fn note_given_up(&self) {
+        self.has_given_up.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_given_up(&self) -> bool {
+        self.has_given_up.load(Ordering::Relaxed)
+    }
+
+    /// The supervisor above, if its child exits together with this supervisor.
+    fn heir(&self) -> Option<&Above> {
+        self.above.as_ref().filter(|Above { child, .. }| {
+            *child == self.supervisor
+                || self.node.cell_of(child).is_none_or(|cell| cell.core().is_exiting())
+        })
+    }
+}
+
+impl Branches {
+    fn above(&self, node: &Node, mut child: AnyPid) -> Option<Above> {
+        loop {
+            let parent =
+                node.cell_of(&child)?.core().parent().filter(|pid| pid.is_local())?.clone();
+            let branch = self.0.lock().get(&parent.serial()).and_then(Weak::upgrade);
+            if let Some(branch) = branch {
+                return Some(Above { branch, child });
+            }
+            child = parent;
+        }
+    }
+}
+
+impl Drop for Branch {
+    fn drop(&mut self) {
+        if let Some(branches) = self.node.find_extension::<Branches>() {
+            branches.0.lock().remove(&self.supervisor.serial());
+        }
+
+        let mut reservations = std::mem::take(self.leaving.get_mut());
+        reservations.extend(self.take_left().into_iter().flat_map(|left| left.reservations));
+        if reservations.is_empty() {
+            return;
+        }
+        let is_singleton = |reservation: &Reservation| {
+            matches!(reservation.address(), ChildAddress::ClusterName(_))
+        };
+
+        if let Some(Above { branch, child }) = self.heir() {
+            // A cluster name is reserved under the pid of its supervisor, so the heir must reserve it again.
+            for reservation in &mut reservations {
+                if is_singleton(reservation) {
+                    reservation.release();
+                }
+            }
+            return branch.add_left(Left { child: child.clone(), reservations });
+        }
+
+        // A program may stop the supervisor of a singleton in order to start it on another node.
+        reservations.retain(|reservation| self.has_given_up() || !is_singleton(reservation));
+        reservations.into_iter().for_each(Reservation::cancel);
+    }
+}

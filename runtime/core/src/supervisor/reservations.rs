@@ -1,0 +1,151 @@
+//! Holds a [`Reservation`] for each address of a child while the supervisor runs that child or is going to start it.
+
+use super::Supervisor;
+use super::adopted::ChildRecord;
+use super::child::ChildSpec;
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::proto::supervision::{ChildKey, ChildStatus, Input};
+use crate::routing::reservation::{ChildAddress, Reservation};
+
+/// The reservations that a supervisor has for one child.
+#[derive(Debug, Default)]
+pub(super) struct Reservations {
+    own: Vec<Reservation>,
+    /// Those of the supervisors that have exited with the child's last instance. They are kept until it has restarted.
+    inherited: Vec<Reservation>,
+}
+
+impl Reservations {
+    /// Returns `None` for a child that has no address but its pid.
+    pub(super) fn of(spec: &ChildSpec, node: &Node) -> Option<Box<Self>> {
+        let local = spec.names.local.clone().map(ChildAddress::LocalName);
+        let cluster = spec.name_in_cluster().map(|name| ChildAddress::ClusterName(name.to_owned()));
+        let refs = spec.refs.iter().cloned().map(ChildAddress::Ref);
+
+        let addresses = local.into_iter().chain(cluster).chain(refs);
+        let own = Vec::from_iter(addresses.map(|address| Reservation::new(node.clone(), address)));
+        if own.is_empty() { None } else { Some(Box::new(Self { own, inherited: Vec::new() })) }
+    }
+}
+
+impl ChildRecord {
+    pub(super) fn take_reservations(&mut self) -> impl Iterator<Item = Reservation> + use<> {
+        self.reservations
+            .take()
+            .into_iter()
+            .flat_map(|all| all.own.into_iter().chain(all.inherited))
+    }
+
+    pub(super) fn has_inherited(&self) -> bool {
+        self.reservations.as_ref().is_some_and(|all| !all.inherited.is_empty())
+    }
+}
+
+impl Supervisor {
+    /// Takes over the reservations of exited descendants. Call this before the state machine forgets a pid through `input`.
+    pub(super) fn inherit_reservations(&mut self, input: &Input) {
+        if let Input::Started { key, .. } = input
+            && let Some(all) =
+                self.records.get_mut(key).and_then(|record| record.reservations.as_mut())
+        {
+            all.inherited = Vec::new();
+        }
+
+        for left in self.branch.take_left() {
+            let key = if let Input::Started { key, pid } = input
+                && *pid == left.child
+            {
+                Some(*key)
+            } else {
+                self.state.children().by_pid(&left.child)
+            };
+
+            if let Some(record) = key.and_then(|key| self.records.get_mut(&key)) {
+                record.reservations.get_or_insert_default().inherited.extend(left.reservations);
+            } else if !self.cancels.is_empty() && !matches!(input, Input::StartFailed { .. }) {
+                // The child's start may not have been reported yet.
+                self.branch.add_left(left);
+            }
+        }
+    }
+
+    /// Updates all reservations. A supervisor that is exiting leaves them as they are, because it may be restarted.
+    pub(super) fn update_all_reservations(&mut self, node: &Node) {
+        if self.state.is_shutting_down() {
+            return;
+        }
+
+        let mut follows_standby = false;
+        let addressed = self.records.iter().filter(|(_, record)| record.reservations.is_some());
+        for key in Vec::from_iter(addressed.map(|(key, _)| *key)) {
+            let runs_elsewhere = follows_standby || self.runs_elsewhere(key, node);
+            self.set_reservations(key, runs_elsewhere, node);
+            follows_standby = runs_elsewhere && self.state.affects_all();
+        }
+    }
+
+    /// Updates the reservations of a child. At the end of an operation, also updates those of its restart group.
+    pub(super) fn update_reservations(&mut self, key: ChildKey, node: &Node) {
+        if self.state.is_shutting_down() {
+            return;
+        }
+
+        if self.state.affects_all() && !self.state.is_busy(key) {
+            self.update_all_reservations(node);
+        } else {
+            self.set_reservations(key, self.runs_elsewhere(key, node), node);
+        }
+    }
+
+    /// Disposes of the reservations of a child that the supervisor forgets. A child that `start_child` has failed to add
+    /// was never supervised, so its casts keep their time for the caller's next attempt.
+    pub(super) fn cancel_reservations(&self, key: ChildKey, record: &mut ChildRecord) {
+        if self.state.is_shutting_down() {
+            self.branch.leave(record.take_reservations());
+        } else if record.has_started || key.0 <= self.initial_len {
+            record.take_reservations().for_each(Reservation::cancel);
+        }
+    }
+
+    /// Whether the child is a standby for an instance of another supervisor.
+    fn runs_elsewhere(&self, key: ChildKey, node: &Node) -> bool {
+        let owner =
+            || node.registry()?.owner(node, self.records.get(&key)?.spec.name_in_cluster()?);
+        self.state.children().get(key).is_some_and(|child| child.is_standby()) && owner().is_some()
+    }
+
+    fn set_reservations(&mut self, key: ChildKey, runs_elsewhere: bool, node: &Node) {
+        let all = self.records.get_mut(&key).and_then(|record| record.reservations.as_deref_mut());
+        let Some(Reservations { own, inherited }) = all else { return };
+        let Some(child) = self.state.children().get(key) else { return };
+
+        let is_wanted = self.state.is_wanted(key);
+        if !is_wanted {
+            inherited.drain(..).for_each(Reservation::cancel);
+        }
+
+        let is_delayed =
+            matches!(child.status, ChildStatus::Retrying | ChildStatus::Waiting { .. });
+        let is_restarting = is_delayed || !inherited.is_empty();
+        for reservation in own.iter_mut().chain(inherited) {
+            let is_needed = match reservation.address() {
+                ChildAddress::LocalName(_) => child.status.pid().is_none_or(AnyPid::is_local),
+                // A candidacy for the name serves as a reservation.
+                ChildAddress::ClusterName(name) => {
+                    let mut watched =
+                        self.watched_names.get(&key).into_iter().chain(self.watched_names.values());
+                    (is_restarting || reservation.is_held())
+                        && !node.is_leaving()
+                        && !watched.any(|watched| watched.name == *name)
+                }
+                ChildAddress::Ref(_) => true,
+            };
+            if is_wanted && !runs_elsewhere && is_needed {
+                reservation.hold(self.reports.supervisor());
+            } else {
+                reservation.release();
+            }
+        }
+    }
+}
