@@ -21,7 +21,8 @@ use crate::wire::FrameKind;
 #[cfg(test)]
 mod tests;
 
-/// The number of buffered bytes above which refusable envelopes are refused.
+/// The number of buffered bytes above which casts are refused. Requests have the same amount for themselves, and
+/// above it they wait, so neither kind can starve the other.
 ///
 /// The batch that is being written does not count. If it did, senders would stall while a full batch is written, and
 /// the writer would stall while the next one fills. With 512 KiB, both batches together fit into the cache of one core.
@@ -57,6 +58,8 @@ struct Buffer {
     open_frame: Option<usize>,
     senders: Senders,
     casts: UnconfirmedCasts,
+    /// The part of `bytes` that requests take.
+    request_bytes: usize,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
     /// The sequence number of the open frame, or of the next frame if none is open.
@@ -105,6 +108,10 @@ enum Phase {
 pub(crate) enum AppendError {
     /// See [`Overloaded`](starlings_runtime::OutletError::Overloaded).
     Overloaded,
+    /// See [`Busy`](starlings_runtime::OutletError::Busy).
+    Busy,
+    /// Like `Busy`, for the bulk lane.
+    BulkBusy,
     /// See [`Closed`](starlings_runtime::OutletError::Closed).
     Closed,
     /// See [`Idle`](starlings_runtime::OutletError::Idle).
@@ -125,6 +132,8 @@ pub(crate) enum Work {
         /// Whether the batch has envelopes from several senders, or a stream from one, so that waiting for more pays
         /// off.
         is_busy: bool,
+        /// Whether requests have filled their share of the batch, so that more may be waiting.
+        was_full: bool,
     },
     /// Everything is written: end the stream.
     Finish,
@@ -144,7 +153,12 @@ impl Lane {
         if buffer.is_frozen {
             return Err(AppendError::Idle);
         }
-        buffer.admit(urgency, envelope.len())?;
+        if envelope.is_request() {
+            buffer.admit_request(envelope.len())?;
+        } else {
+            buffer.admit(urgency, envelope.len())?;
+        }
+
         buffer.make_room(envelope.len());
         let start = match buffer.open_frame {
             Some(start) => start,
@@ -202,6 +216,7 @@ impl Lane {
         let mut buffer = self.buffer.lock();
         buffer.phase = Phase::Closed;
         buffer.bytes = Vec::new();
+        buffer.request_bytes = 0;
         buffer.open_frame = None;
         drop(buffer);
         self.work.notify_one();
@@ -251,9 +266,9 @@ impl Lane {
     /// do.
     pub(crate) fn take(&self, batch: &mut Vec<u8>) -> Option<Work> {
         batch.clear();
-        // Release the memory of a past burst. A busy lane, whose batches end a little above the soft limit, keeps the
+        // Release the memory of a past burst. A busy lane, whose batches end a little above the soft limits, keeps the
         // capacity that it needs.
-        batch.shrink_to(2 * LANE_BYTES_SOFT);
+        batch.shrink_to(3 * LANE_BYTES_SOFT);
         let mut buffer = self.buffer.lock();
         if buffer.phase == Phase::Closed {
             return Some(Work::Stop);
@@ -262,11 +277,12 @@ impl Lane {
             buffer.end_frame();
             std::mem::swap(&mut buffer.bytes, batch);
             buffer.in_flight = batch.len();
+            let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
             let senders = std::mem::take(&mut buffer.senders);
             drop(buffer);
             self.meter.note_messages(senders.envelopes.into());
             self.room.notify_waiters();
-            return Some(Work::Write { is_busy: senders.is_busy() });
+            return Some(Work::Write { is_busy: senders.is_busy(), was_full });
         }
         if buffer.phase == Phase::Finishing {
             return Some(Work::Finish);
@@ -293,16 +309,30 @@ impl Lane {
 
     fn has_room(&self) -> bool {
         let buffer = self.buffer.lock();
-        buffer.phase != Phase::Open || buffer.bytes.len() < LANE_BYTES_SOFT
+        buffer.phase != Phase::Open || buffer.has_room_for_casts()
     }
 }
 
 impl Buffer {
+    fn has_room_for_casts(&self) -> bool {
+        self.bytes.len() - self.request_bytes < LANE_BYTES_SOFT
+    }
+
+    fn admit_request(&mut self, bytes: usize) -> Result<(), AppendError> {
+        if self.phase == Phase::Open && self.request_bytes >= LANE_BYTES_SOFT {
+            return Err(AppendError::Busy);
+        }
+
+        self.admit(Urgency::Forced, bytes)?;
+        self.request_bytes += bytes;
+        Ok(())
+    }
+
     fn admit(&self, urgency: Urgency, bytes: usize) -> Result<(), AppendError> {
         if self.phase != Phase::Open {
             return Err(AppendError::Closed);
         }
-        if urgency == Urgency::Refusable && self.bytes.len() >= LANE_BYTES_SOFT {
+        if urgency == Urgency::Refusable && !self.has_room_for_casts() {
             return Err(AppendError::Overloaded);
         }
         if self.bytes.len() + self.in_flight + HEADER_BYTES + bytes > LANE_BYTES_HARD {

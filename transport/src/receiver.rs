@@ -54,6 +54,9 @@ pub(crate) trait SessionReceiver: Send + Sync + 'static {
     /// sent again.
     fn resumed(&self);
 
+    /// Tells the runtime that a busy lane has room for requests again.
+    fn fill(&self, _lane: u8) {}
+
     fn down(&self, reason: DownReason);
 }
 
@@ -105,6 +108,10 @@ impl SessionReceiver for SessionIngress {
 
     fn resumed(&self) {
         self.resumed();
+    }
+
+    fn fill(&self, lane: u8) {
+        self.fill(lane);
     }
 
     fn down(&self, reason: DownReason) {

@@ -44,7 +44,7 @@ impl CastError {
         match error {
             OutletError::Encode(why) => Self::BadMessage(why),
             OutletError::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
-            OutletError::Overloaded => Self::Overloaded,
+            OutletError::Overloaded | OutletError::Busy { .. } => Self::Overloaded,
             OutletError::Closed | OutletError::Idle => Self::NoConnection(node.clone()),
         }
     }
@@ -93,7 +93,11 @@ pub enum CallError {
     /// have been handled.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The actor's mailbox, or the outgoing queue to its node, is full. The call was not handled.
+    /// The actor's mailbox is full, or the connection to its node is too busy. The call was not handled.
+    ///
+    /// A call waits for a busy connection until its deadline. It fails sooner if 64 MiB of requests already wait for that node,
+    /// or half as much from the same sender. Once waiting requests have timed out, a call also fails if it has waited for more
+    /// than a quarter of its timeout, so that the connection carries calls that can still be answered in time.
     #[error(
         "overloaded: the actor's mailbox, or the send queue to its node, is full; the call was not handled"
     )]

@@ -37,7 +37,7 @@ fn what_gathers_shares_a_frame_and_is_taken_at_once() {
     let second = [5, 0, 0, 0, 1, 0, 0, 0, 2];
     let third = [8, 0, 0, 0, 2, 0, 0, 0, 1, 2, 7, 7];
     let (work, batch) = take(&lane);
-    assert_eq!(work, Some(Work::Write { is_busy: false }));
+    assert_eq!(work, Some(Work::Write { is_busy: false, was_full: false }));
     assert_eq!(batch, [&first[..], &second, &third].concat());
     assert_eq!(take(&lane).0, None);
     assert_eq!(lane.frames_so_far(), 3);
@@ -50,7 +50,7 @@ fn batch_is_busy_if_several_senders_or_a_stream_are_in_it() {
         for sender in senders {
             lane.append(LaneKey(*sender), Urgency::Forced, &vec![7].into()).unwrap();
         }
-        take(&lane).0 == Some(Work::Write { is_busy: true })
+        take(&lane).0 == Some(Work::Write { is_busy: true, was_full: false })
     };
     let seen = [&[0, 0][..], &[0, 1], &[1], &[2, 2, 1, 2], &[3; 7], &[3; 8]].map(is_busy);
     assert_eq!(seen, [false, true, false, true, false, true]);
@@ -120,7 +120,7 @@ async fn finished_lane_is_written_to_its_end_and_closed_one_is_not() {
     let (work, batch) = take(&lane);
     assert_eq!(
         (work, batch.len()),
-        (Some(Work::Write { is_busy: false }), 11 + 10),
+        (Some(Work::Write { is_busy: false, was_full: false }), 11 + 10),
         "the goodbye is the last frame"
     );
     assert_eq!(take(&lane), (Some(Work::Finish), Vec::new()));

@@ -58,6 +58,10 @@ pub const UNCONFIRMED_SOFT: usize = 1 << 19;
 /// accepted below this limit, as much again remains below the hard limit for replies, which cannot be refused.
 pub const BULK_BYTES_SOFT: usize = MESSAGE_BYTES_MAX / 2;
 
+/// Requests wait outside of the lane, where they can still be withdrawn, once it holds this many bytes of them. Each counts
+/// with at most a quarter of this, so that a very long one does not hold up all others.
+const REQUEST_BYTES_SOFT: usize = 4 << 20;
+
 /// The maximum number of message bytes in one frame, after which another message has its turn. Sending them takes half
 /// a millisecond at 1 Gbit/s.
 pub const FRAGMENT_BYTES: usize = 64 << 10;
@@ -96,6 +100,9 @@ pub struct Outgoing {
     behind: usize,
     /// The keys of messages that were refused, until there is room for them.
     refused: OrdSet<u64>,
+    /// See [`REQUEST_BYTES_SOFT`].
+    request_bytes: usize,
+    has_refused_request: bool,
 }
 
 #[derive(Debug, Default)]
@@ -193,6 +200,21 @@ impl Outgoing {
         self.is_full() || self.streams.get(&key).is_some_and(Stream::is_full)
     }
 
+    /// Whether a request has to wait. Remembers if it has.
+    pub(crate) fn refuses_request(&mut self) -> bool {
+        self.has_refused_request |= self.is_full_for_requests();
+        self.has_refused_request
+    }
+
+    /// Returns `true` once when there is room again after a request was refused.
+    pub(crate) fn take_room_for_requests(&mut self) -> bool {
+        !self.is_full_for_requests() && std::mem::take(&mut self.has_refused_request)
+    }
+
+    fn is_full_for_requests(&self) -> bool {
+        self.request_bytes >= REQUEST_BYTES_SOFT || self.bytes >= BULK_BYTES_SOFT
+    }
+
     /// How many keys are remembered as refused.
     #[must_use]
     pub fn refused(&self) -> usize {
@@ -224,12 +246,13 @@ impl Outgoing {
         self.next_message = number.wrapping_add(1);
         self.bytes += bytes.len();
         self.casts += u64::from(bytes.is_cast());
+        self.request_bytes += weight_as_request(&bytes);
         let stream = self.streams.entry(key).or_default();
         if stream.messages.is_empty() {
             self.round_robin.push_back(key);
         } else {
-            self.behind += bytes.len();
-            stream.behind += bytes.len();
+            self.behind += weight_behind(&bytes);
+            stream.behind += weight_behind(&bytes);
         }
         stream.messages.push_back(Message { number, after, bytes: Arc::new(bytes) });
     }
@@ -259,6 +282,7 @@ impl Outgoing {
         self.round_robin.clear();
         self.bytes = 0;
         self.behind = 0;
+        self.request_bytes = 0;
         let messages = self.streams.values_mut().flat_map(|stream| {
             stream.sent = 0;
             stream.behind = 0;
@@ -322,14 +346,25 @@ impl Outgoing {
             self.open_bytes -= total;
         }
         self.unconfirmed.insert(first.number, (key, first.bytes.is_cast()));
+        self.request_bytes -= weight_as_request(&first.bytes);
         stream.unconfirmed += 1;
         stream.sent = 0;
         stream.messages.pop_front();
-        let next = stream.messages.front().map_or(0, |next| next.bytes.len());
+        let next = stream.messages.front().map_or(0, |next| weight_behind(&next.bytes));
         stream.behind -= next;
         self.behind -= next;
         Some(piece)
     }
+}
+
+/// What a message counts towards [`REQUEST_BYTES_SOFT`].
+fn weight_as_request(message: &Envelope) -> usize {
+    if message.is_request() { message.len().min(REQUEST_BYTES_SOFT / 4) } else { 0 }
+}
+
+/// What a message counts towards [`BEHIND_BYTES_SOFT`]. Requests count nothing, so that they cannot starve casts.
+fn weight_behind(message: &Envelope) -> usize {
+    if message.is_request() { 0 } else { message.len() }
 }
 
 impl Stream {

@@ -77,6 +77,9 @@ impl Bulk {
         if self.closed.load(Ordering::Acquire) {
             return Err(AppendError::Closed);
         }
+        if message.is_request() && outgoing.refuses_request() {
+            return Err(AppendError::BulkBusy);
+        }
         if urgency == Urgency::Refusable && outgoing.refuses(key) {
             return Err(AppendError::Overloaded);
         }
@@ -110,6 +113,11 @@ impl Bulk {
             self.room.notify_waiters();
         }
         piece
+    }
+
+    /// See [`Outgoing::take_room_for_requests`].
+    pub(super) fn take_room_for_requests(&self) -> bool {
+        self.outgoing.lock().take_room_for_requests()
     }
 
     /// Refuses all messages with `Idle`, or accepts them again.

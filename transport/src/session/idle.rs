@@ -19,6 +19,9 @@ pub(super) trait User: Send + Sync {
 
     /// Called when the session accepts envelopes again.
     fn resumed(&self);
+
+    /// Called when a busy lane has room for requests again.
+    fn fill(&self, lane: u8);
 }
 
 impl<R: Receiver> User for Delivery<R> {
@@ -33,6 +36,12 @@ impl<R: Receiver> User for Delivery<R> {
     fn resumed(&self) {
         if let Some(receiver) = self.receiver.get() {
             receiver.resumed();
+        }
+    }
+
+    fn fill(&self, lane: u8) {
+        if let Some(receiver) = self.receiver.get() {
+            receiver.fill(lane);
         }
     }
 }
@@ -73,7 +82,7 @@ impl Session {
         }
     }
 
-    fn user(&self) -> Option<Arc<dyn User>> {
+    pub(super) fn user(&self) -> Option<Arc<dyn User>> {
         self.user.get()?.upgrade()
     }
 

@@ -18,13 +18,12 @@ use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
 use crate::node::problems::OpenCall;
 use crate::panics::send_answer;
-use crate::remote::carrier::BoxFuture;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
 use crate::remote::on::On;
 use crate::remote::round_trip;
-use crate::remote::route::copied;
-use crate::remote::slots::ReplySlot;
+use crate::remote::slots::{ReplySlot, SlotGuard};
 use crate::remote::together::together;
 use crate::remote::wire::{Header, RunRequest};
 
@@ -106,15 +105,20 @@ impl<F: RemoteFunction> Run<F> {
     async fn execute(self) -> Result<F::Output, RunError> {
         consume_budget().await;
         let Self { node, target, args, timeout } = self;
+        let mut slot = None;
         let answer = if target == *node.name() {
             node.timeout(timeout, run_local::<F>(&node, args)).await
         } else {
             let trip = F::trips().map(|trips| &trips.args);
             let bytes = round_trip::encode(trip, &args).map_err(RunError::BadArguments)?;
             drop(args);
-            node.timeout(timeout, run_remote::<F>(&node, &target, &bytes)).await
+            node.timeout(timeout, run_remote::<F>(&node, &target, bytes, timeout, &mut slot)).await
         };
-        answer.unwrap_or(Err(RunError::Timeout))
+
+        answer.unwrap_or_else(|| {
+            let is_unsent = slot.is_some_and(SlotGuard::expire);
+            Err(if is_unsent { RunError::Overloaded } else { RunError::Timeout })
+        })
     }
 }
 
@@ -164,21 +168,27 @@ async fn run_local<F: RemoteFunction>(node: &Node, args: F::Args) -> Result<F::O
     answer.await.unwrap_or(Err(RunError::ShuttingDown))
 }
 
+/// The caller keeps `slot`, to learn after a timeout whether the request was sent.
 async fn run_remote<F: RemoteFunction>(
     node: &Node,
     target: &NodeId,
-    args: &[u8],
+    args: Vec<u8>,
+    timeout: Duration,
+    slot: &mut Option<SlotGuard>,
 ) -> Result<F::Output, RunError> {
     let no_connection = || RunError::NoConnection(target.clone());
     let peer = node.reach(target).await.map_err(|_| no_connection())?;
     let call = node.next_call();
     let (sender, answer) = oneshot::channel();
     peer.wait_for(call, Box::new(RunSlot::<F> { target: target.clone(), sender }));
-    let _forget = peer.slot_guard(call);
+    let slot = slot.insert(peer.slot_guard(call));
+
     let request = RunRequest { call, name: F::NAME.to_owned(), key: F::key() };
     let header = Header::Run(request);
-    peer.request(&header, Checks::method(F::checks(), 0), &mut copied(args))
+    slot.send(LaneKey::of_sender(), &header, Checks::method(F::checks(), 0), &args, timeout)
         .map_err(|error| RunError::from_cast_error(error, target))?;
+    drop(args);
+
     answer.await.map_err(|_closed| no_connection())?
 }
 

@@ -44,7 +44,7 @@ use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::route::SendOptions;
+use crate::remote::send_options::{SendOptions, Timeout};
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{self, CallRef, Header, MethodId};
 
@@ -235,16 +235,21 @@ fn send_encoded<R: Send + 'static>(
     let call = lane.number(node.next_call());
     let answer = Arc::new(AnswerCell::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
-    let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
-    let header = |method| Header::Call { to, method, call, deadline_ms };
-    let receiver = ReceiverKey::of_actor(to);
-    let options = SendOptions::message_by(lane);
-    if let Err(error) = peer.send_method(options, receiver, method, header, payload) {
-        // A call that was not sent gets no answer, and its slot would keep the session open.
-        drop(peer.take_slot(call));
-        return Err(error);
+
+    let timeout = Timeout::new(timeout);
+    let header = |method| Header::Call { to, method, call, deadline_ms: timeout.millis };
+    let options = SendOptions::request(lane, call, timeout);
+    match peer.send_method(options, ReceiverKey::of_actor(to), method, header, payload) {
+        Ok(accepted) => {
+            let queued = accepted.is_queued.then_some(timeout);
+            Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to, lane, queued })
+        }
+        Err(error) => {
+            // A call that was not sent gets no answer, and its slot would keep the session open.
+            drop(peer.take_slot(call));
+            Err(error)
+        }
     }
-    Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to, lane })
 }
 
 /// The slot in which the session reader puts the answer to a remote call.
@@ -277,8 +282,8 @@ impl<R: Send> ReplySlot for Slot<R> {
 /// A call that has been sent. Await it to get the reply.
 ///
 /// If it is dropped after its first poll, the call's handler sees [`Reply::is_given_up`]. An actor on this node skips the
-/// call if it is still queued, but an actor on another node handles it. A call that is sent and never awaited is handled
-/// as long as its timeout has not expired.
+/// call if it is still queued, but an actor on another node handles it, unless it was still waiting for a busy connection.
+/// A call that is sent and never awaited is handled as long as its timeout has not expired.
 #[must_use = "await this to receive the reply"]
 pub struct PendingCall<R> {
     state: Pending<R>,
@@ -344,11 +349,11 @@ impl<R: Send + 'static> PendingCall<R> {
         Ok(Self { state, deadline, detach: None, tracking })
     }
 
-    /// Moves the wait for a local call into a task, so that the actor does not treat the call as abandoned.
+    /// Moves the wait into a task if the call is still on this node, so that it is not treated as abandoned.
     fn detach(&mut self) {
-        if let Pending::Local { callee, .. } | Pending::Pushing { callee, .. } = &self.state
+        if self.state.is_skipped_if_dropped()
             && self.state.is_unanswered()
-            && let Some(node) = callee.core().pid().home().owner()
+            && let Some(node) = self.state.callee().and_then(|callee| callee.home().owner())
         {
             let state =
                 std::mem::replace(&mut self.state, Pending::Failed(Box::new(CallError::Timeout)));
@@ -376,6 +381,8 @@ enum Pending<R> {
         peer: Arc<Peer>,
         serial: u64,
         lane: LaneKey,
+        /// The call's timeout, if the call had to wait in the peer's queue.
+        queued: Option<Timeout>,
     },
     /// The actor dropped the reply without sending it, so it is either exiting or will never answer.
     Unanswered {
@@ -406,10 +413,23 @@ impl<R> Pending<R> {
         }
     }
 
-    /// The error for a caller whose timeout has expired.
-    fn overdue(&self) -> CallError {
+    fn is_skipped_if_dropped(&self) -> bool {
+        match self {
+            Self::Local { .. } | Self::Pushing { .. } => true,
+            Self::Remote { peer, call, queued, .. } => queued.is_some() && peer.is_queued(*call),
+            Self::Unanswered { .. } | Self::Failed(_) => false,
+        }
+    }
+
+    /// Returns the error for a caller whose timeout has expired, and withdraws a call that waits for its connection.
+    #[cold]
+    fn expire(&self) -> CallError {
         match self {
             Self::Pushing { .. } => CallError::Overloaded,
+            Self::Remote { peer, call, queued: Some(timeout), .. } => {
+                let is_unsent = peer.expire(*call, *timeout);
+                if is_unsent { CallError::Overloaded } else { CallError::Timeout }
+            }
             Self::Local { .. }
             | Self::Remote { .. }
             | Self::Unanswered { .. }
@@ -499,7 +519,7 @@ impl<R> PendingCall<R> {
             self.state = Pending::Failed(Box::new(error.clone()));
             return Poll::Ready(error);
         }
-        polled.map(|()| self.state.overdue())
+        polled.map(|()| self.state.expire())
     }
 
     /// This also ends a wait that is noted in the deadline's slot, although the caller may keep the future.
@@ -580,9 +600,12 @@ impl<R> Drop for PendingCall<R> {
         self.cancel_deadline();
         match &self.state {
             // An answered call has no slot, so it need not take the lock that all callers share.
-            Pending::Remote { answer, call, peer, lane, .. } if answer.is_open() => {
+            Pending::Remote { answer, call, peer, lane, queued, .. } if answer.is_open() => {
                 if peer.take_slot(*call).is_some() && self.detach.is_none() {
-                    peer.cancel(*lane, *call);
+                    let is_withdrawn = queued.is_some() && peer.withdraw(*call);
+                    if !is_withdrawn {
+                        peer.cancel(*lane, *call);
+                    }
                 }
             }
             Pending::Remote { .. }

@@ -276,7 +276,9 @@ impl AnyMailbox {
     #[cold]
     fn recheck_room(&self, state: &mut State) -> bool {
         let full_at = self.full_at(state);
-        state.next_check_at = if state.has_full_methods() { 0 } else { full_at };
+        // The short path of a waiting cast must leave the reserved room to the senders that came before it.
+        let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
+        state.next_check_at = if state.has_full_methods() { 0 } else { free_until };
         state.pushed < full_at
     }
 

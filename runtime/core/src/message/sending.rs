@@ -19,7 +19,7 @@ use crate::node::problems::Loss;
 use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::pause::ReceiverKey;
-use crate::remote::route::SendOptions;
+use crate::remote::send_options::SendOptions;
 use crate::remote::sender::current_actor;
 use crate::remote::wire::Header;
 
@@ -123,7 +123,8 @@ fn cast_wait_remote(
         let sending = pin!(async move {
             loop {
                 let method = message.identify()?;
-                to.home().ready(ReceiverKey::of_actor(to.serial()), method.key).await;
+                let lane = LaneKey::of_sender().to(message.actor_type());
+                to.home().ready_on(lane, ReceiverKey::of_actor(to.serial()), method.key).await;
                 match cast_remote(to, &*message) {
                     Err(CastError::Overloaded) => {}
                     sent => return sent,
@@ -171,7 +172,8 @@ fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> 
     let header = |method| Header::Cast { to, method };
     any.home().send_method(options, ReceiverKey::of_actor(to), method, header, &mut |out| {
         message.encode(out)
-    })
+    })?;
+    Ok(())
 }
 
 /// Like [`cast_remote`], but counts a cast that is refused with `Overloaded`.

@@ -9,6 +9,7 @@
 //!   SessionIngress::deliver        ◀───────  one envelope came in
 //!   SessionIngress::is_needed      ◀───────  may the idle session be closed?
 //!   SessionIngress::resumed        ◀───────  it stays open: buffered envelopes are sent
+//!   SessionIngress::fill           ◀───────  a busy lane has room: waiting requests are sent
 //!   SessionIngress::down           ◀───────  the session ended, once
 //! ```
 //!
@@ -99,6 +100,19 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
         encode: &mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>,
     ) -> Result<(), OutletError>;
 
+    /// Like [`Outlet::send`], for a [request](Envelope::is_request).
+    ///
+    /// # Errors
+    /// With [`OutletError::Busy`], the request waits. With any other error, it fails.
+    #[doc(hidden)]
+    fn send_request(
+        &self,
+        lane: LaneKey,
+        encode: &mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>,
+    ) -> Result<(), OutletError> {
+        self.send(lane, Urgency::Refusable, encode)
+    }
+
     /// Waits until the lane of this key is below its soft limit, or the session is closed.
     fn ready(self: Arc<Self>, lane: LaneKey) -> BoxFuture<'static, ()>;
 
@@ -170,6 +184,11 @@ pub enum OutletError {
     /// [`DownReason::Idle`] instead, buffer them for the next session.
     #[error("the session is being closed because it is idle")]
     Idle,
+    /// The lane with this number has no room for a [request](Envelope::is_request). The transport calls
+    /// [`SessionIngress::fill`](crate::SessionIngress::fill) once it has.
+    #[doc(hidden)]
+    #[error("the connection to the target node is busy")]
+    Busy { lane: u8 },
 }
 
 /// Why a session could not be established.

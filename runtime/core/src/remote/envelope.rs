@@ -4,7 +4,7 @@
 //! the time of the copy, and half of the memory. The memory of such a `Bytes` must not change until then. The writer
 //! drops it outside of our locks, and a panic in that drop is logged.
 //!
-//! Envelopes that are buffered for a later session are always copied, and so are the arguments of spawns and functions,
+//! Envelopes that wait in the queue of a peer are always copied, and so are the arguments of spawns and functions,
 //! and the optional arguments of `#[evolve]`.
 
 use std::ops::Range;
@@ -35,6 +35,8 @@ pub struct Envelope {
     refusal: Option<Box<str>>,
     /// See [`Envelope::is_cast`].
     is_cast: bool,
+    /// See [`Envelope::is_request`].
+    is_request: bool,
     /// Whether it has a value that only some peers can read: see `wire::by_name`.
     pub(crate) has_marked_value: bool,
 }
@@ -81,6 +83,19 @@ impl Envelope {
     #[inline]
     pub const fn set_cast(&mut self, is_cast: bool) {
         self.is_cast = is_cast;
+    }
+
+    /// Whether this can wait for a busy lane: see [`OutletError::Busy`](crate::OutletError::Busy).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_request(&self) -> bool {
+        self.is_request
+    }
+
+    #[inline]
+    pub(crate) const fn set_request(&mut self, is_request: bool) {
+        self.is_request = is_request;
     }
 
     /// Returns the buffer at the end of the envelope, to which you can append bytes.
@@ -152,7 +167,7 @@ impl Envelope {
         }
         let copied = self.copied.as_slice().to_vec();
         self.copied.clear();
-        Self { copied, shared: self.shared.take(), is_cast: self.is_cast, ..Self::default() }
+        Self { copied, shared: self.shared.take(), refusal: None, ..*self }
     }
 
     /// Empties the envelope for reuse.
@@ -160,6 +175,7 @@ impl Envelope {
     pub fn clear(&mut self) {
         self.copied.clear();
         self.is_cast = false;
+        self.is_request = false;
         self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();

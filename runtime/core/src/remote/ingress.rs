@@ -165,6 +165,16 @@ impl SessionIngress {
         self.peer.resumed();
     }
 
+    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::OutletError::Busy).
+    #[doc(hidden)]
+    pub fn fill(&self, lane: u8) {
+        self.peer.change_route(|route| route.fill(lane));
+        // A shutdown waits for the queue to shrink.
+        if self.node.is_leaving() {
+            self.node.state_waiters().wake();
+        }
+    }
+
     /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
     /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
     pub fn down(&self, reason: DownReason) {

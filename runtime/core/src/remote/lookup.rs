@@ -10,6 +10,7 @@ use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
 use crate::life::arrival::Cast;
+use crate::message::call::CALL_TIMEOUT_MAX;
 use crate::message::erased::{AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::send_answer;
@@ -19,7 +20,7 @@ use crate::remote::carrier::Urgency;
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
-use crate::remote::route::SendOptions;
+use crate::remote::send_options::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::MethodId;
 use crate::remote::wire::{self, Check, Header, MethodKey};
@@ -40,9 +41,9 @@ pub(crate) async fn whereis(
     let call = lane.number(node.next_call());
     let (sender, answer) = oneshot::channel();
     peer.wait_for(call, Box::new(SerialSlot(sender)));
-    let _forget = peer.slot_guard(call);
+    let mut slot = peer.slot_guard(call);
     let header = Header::WhereIs { call, name: name.to_owned() };
-    peer.send(SendOptions::message_by(lane), &header, &mut |_| Ok(()))?;
+    slot.send(lane, &header, Check::default(), &[], CALL_TIMEOUT_MAX)?;
     let serial = answer.await.map_err(|_closed| no_connection())??;
     Ok(serial.map(|serial| AnyPid::new(Arc::clone(&peer), serial)))
 }
@@ -98,14 +99,14 @@ fn cast_named_remote(
     let to = name.to_owned();
     let mut payload = |out: &mut Envelope| message.encode(out);
     let header = |method| Header::CastNamed { to, method };
-    match purpose {
+    let sent = match purpose {
         Purpose::Message => {
             let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         Purpose::Relay => {
             let lane = LaneKey::of_sender().to(actor);
-            let options = SendOptions { is_cast: true, ..SendOptions::message_by(lane) };
+            let options = SendOptions { is_cast: true, ..SendOptions::cast_to(actor, lane) };
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
@@ -117,7 +118,8 @@ fn cast_named_remote(
             header,
             &mut payload,
         ),
-    }
+    };
+    sent.map(drop)
 }
 
 /// Encodes a cast, so that it can be delivered to many actors of one type.

@@ -14,7 +14,7 @@ use crate::node::problems::Loss;
 use crate::ordered::OrdSet;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::peer::Peer;
-use crate::remote::route::Route;
+use crate::remote::route::{Route, State};
 use crate::remote::wire::MethodKey;
 
 impl Peer {
@@ -53,19 +53,16 @@ impl Peer {
     /// Dials again if the buffered envelopes need a session. Returns `false` if that is not possible.
     fn redial_if_needed(self: &Arc<Self>, node: &Node) -> bool {
         self.route.change(|route| {
-            let buffer = match route.take() {
-                Route::Holding(_, buffer) if buffer.dials() => buffer,
-                Route::Holding(..) | Route::Up(_) | Route::Down => return true,
-                connecting @ Route::Connecting(..) => {
-                    *route = connecting;
-                    return true;
-                }
-            };
-            let Some(dial) = node.dial(self) else {
-                self.report_casts(Loss::NoConnection, buffer.count_casts());
-                return false;
-            };
-            *route = Route::Connecting(dial, buffer);
+            if matches!(route.state, State::Connecting(_)) {
+                return true;
+            }
+            if !route.queue.options().any(|options| options.dials) {
+                self.report_casts(Loss::NoConnection, route.close());
+                return true;
+            }
+
+            let Some(dial) = node.dial(self) else { return false };
+            route.state = State::Connecting(dial);
             true
         })
     }
@@ -99,7 +96,7 @@ impl Peer {
     ) {
         let _next_session_waits = self.notifying_loss.lock();
         let ended_epoch = self.route.change(|route| {
-            let waits = matches!(route, Route::Connecting(dial, _) if is_failed_dial(*dial));
+            let waits = matches!(route.state, State::Connecting(dial) if is_failed_dial(dial));
             waits.then(|| self.end_epoch(route))
         });
         if let Some(epoch) = ended_epoch {
@@ -109,8 +106,7 @@ impl Peer {
 
     /// Closes the route, and returns the epoch that has ended.
     fn end_epoch(&self, route: &mut Route) -> u64 {
-        self.report_casts(Loss::NoConnection, route.count_casts());
-        *route = Route::Down;
+        self.report_casts(Loss::NoConnection, route.close());
         self.flushes.on_session_lost();
         self.epoch.fetch_add(1, Ordering::SeqCst)
     }

@@ -4,7 +4,7 @@
 //!   sender's node                                receiver's node
 //!   cast, cast, …            ──────────────▶     mailbox is full: accepts the cast, and
 //!   Overloaded from now on   ◀── Pause ─────     tells each node that still sends, once
-//!   cast_wait continues      ◀── Resume ────     mailbox is half empty
+//!   cast_wait continues      ◀── Resume ────     mailbox has made room for what that node sent
 //! ```
 //!
 //! Messages that are in flight when the mailbox fills up are still accepted, so nothing is lost between two actors. The

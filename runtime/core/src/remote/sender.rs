@@ -8,6 +8,7 @@
 //! | any other task | its identity, hashed |
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
+//! | the items of a stream | its number, hashed |
 //! | mailboxes that pause and resume their senders | one shared key |
 //! | closed mailboxes that return casts | one shared key |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
@@ -48,10 +49,11 @@ thread_local! {
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
 
-/// Hashed before the id of a task or a thread, because both kinds of id start at 1. These are numbers because hashing a
+/// Hashed before the id of a task, a thread or a stream, because all kinds of id start at 1. These are numbers because hashing a
 /// string would measurably slow down small messages.
 const TASKS: u64 = 1;
 const THREADS: u64 = 2;
+const STREAMS: u64 = 3;
 
 /// Set in keys that are not the serial of an actor. Serials never get this high.
 const NO_ACTOR: u64 = 1 << 63;
@@ -87,6 +89,11 @@ impl LaneKey {
     /// The key of the service with this name, whichever task sends on its behalf.
     pub(crate) fn of_service(name: &str) -> Self {
         Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
+    }
+
+    /// The key for the items of a stream. With their actor's key, they would hold up its replies while they wait.
+    pub(crate) fn of_stream(stream: CallRef) -> Self {
+        Self::hashed(STREAMS, stream.0)
     }
 
     /// Returns the key for this sender's answer to a call. The answer uses the service lane if the call did.

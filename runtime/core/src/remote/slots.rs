@@ -3,19 +3,23 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
+use std::time::Duration;
 
 use foldhash::fast::FixedState;
 use parking_lot::Mutex;
 
-use crate::error::{CallError, SpawnError};
+use crate::error::{CallError, CastError, SpawnError};
 use crate::function::error::RunError;
 use crate::message::call::Failed;
 use crate::node::Node;
 use crate::panics::wake;
 use crate::reason::ExitReason;
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
-use crate::remote::wire::CallRef;
+use crate::remote::route::copied;
+use crate::remote::send_options::{SendOptions, Timeout};
+use crate::remote::wire::{CallRef, Check, Header};
 
 /// One slot for each pending request, keyed by the reference that this node assigned and that the answer carries.
 pub(super) type Slots = Mutex<HashMap<CallRef, Box<dyn ReplySlot>, FixedState>>;
@@ -70,7 +74,7 @@ impl Peer {
 
     /// Returns a guard that removes the slot when the caller stops waiting and drops it.
     pub(crate) fn slot_guard(self: &Arc<Self>, call: CallRef) -> SlotGuard {
-        SlotGuard { peer: Arc::clone(self), call }
+        SlotGuard { peer: Arc::clone(self), call, queued: None }
     }
 
     pub(crate) fn take_slot(&self, call: CallRef) -> Option<Box<dyn ReplySlot>> {
@@ -103,14 +107,44 @@ impl Peer {
     }
 }
 
-/// Removes a slot when it is dropped.
+/// When it is dropped, removes a slot, and withdraws its request if that still waits for the connection.
 pub(crate) struct SlotGuard {
     peer: Arc<Peer>,
     call: CallRef,
+    /// The request's timeout, if the request was queued.
+    queued: Option<Timeout>,
+}
+
+impl SlotGuard {
+    /// Sends the slot's request, which waits for a busy connection for at most `timeout`.
+    pub(crate) fn send(
+        &mut self,
+        lane: LaneKey,
+        header: &Header,
+        check: Check<'_>,
+        payload: &[u8],
+        timeout: Duration,
+    ) -> Result<(), CastError> {
+        let timeout = Timeout::new(timeout);
+        let options = SendOptions::request(lane, self.call, timeout);
+        let accepted = self.peer.request(options, header, check, &mut copied(payload))?;
+        if accepted.is_queued {
+            self.queued = Some(timeout);
+        }
+        Ok(())
+    }
+
+    /// Ends a request that has timed out. Returns whether it has never left this node.
+    pub(crate) fn expire(self) -> bool {
+        self.queued.is_some_and(|timeout| self.peer.expire(self.call, timeout))
+    }
 }
 
 impl Drop for SlotGuard {
     fn drop(&mut self) {
-        drop(self.peer.take_slot(self.call));
+        let is_unanswered = self.peer.take_slot(self.call).is_some();
+        if is_unanswered && self.queued.is_some() {
+            self.peer.withdraw(self.call);
+        }
     }
 }

@@ -297,7 +297,7 @@ async fn attempt(
         Instance::Remote(pid) => {
             let mut sent = call.send_remote(pid, timeout);
             if sent == Err(CallError::Overloaded) && call.outlasts_overload() {
-                sent = Box::pin(send_when_room(pid, call, timeout)).await;
+                sent = Box::pin(send_when_resumed(pid, call, timeout)).await;
             }
             match sent {
                 Ok(()) => None,
@@ -316,18 +316,22 @@ async fn attempt(
 }
 
 /// Sends a call once the actor's node accepts messages for it again. If this fails, nothing was sent.
-async fn send_when_room(
+async fn send_when_resumed(
     to: &AnyPid,
     call: &mut dyn AnyCall,
     timeout: Duration,
 ) -> Result<(), CallError> {
     let (until, method) = (Instant::now() + timeout, call.message().identify()?.key);
+    let mut retry = Retry::default();
     loop {
-        let room = to.home().ready(ReceiverKey::of_actor(to.serial()), method);
+        let room = to.home().pauses.ready(ReceiverKey::of_actor(to.serial()), method);
         timeout_at(until, room).await.map_err(|_| CallError::Overloaded)?;
         let left = until.saturating_duration_since(Instant::now());
         match call.send_remote(to, if timeout == NO_DEADLINE { timeout } else { left }) {
-            Err(CallError::Overloaded) => tokio::task::coop::consume_budget().await,
+            // The actor is paused again, or the queue to its node is at its limit.
+            Err(CallError::Overloaded) if !left.is_zero() => {
+                retry.wait(std::future::pending()).await;
+            }
             sent => return sent,
         }
     }

@@ -28,8 +28,8 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::route::SendOptions;
 use crate::remote::route::copied;
+use crate::remote::send_options::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{CallRef, Header, MethodId, MethodKey};
 
@@ -88,7 +88,7 @@ impl Receipt {
             // The casts may be waiting for a session, whose lanes are not known yet.
             let _ = peer.ask(node, LaneKey::RETURNS, header).await;
         }
-        let lanes = peer.session().map(|session| session.outlet.lane_keys()).unwrap_or_default();
+        let lanes = peer.keys_of_casts();
         let answers: Vec<_> = lanes.into_iter().map(|lane| peer.ask(node, lane, header)).collect();
         for answer in answers {
             let _ = answer.await;

@@ -33,7 +33,7 @@ use crate::proto::routing::Route;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
-use crate::remote::route::SendOptions;
+use crate::remote::send_options::SendOptions;
 use crate::remote::sender::current_actor;
 use crate::remote::wire::{Check, MethodKey};
 

@@ -51,8 +51,7 @@ impl Node {
     /// Waits until all casts are in mailboxes, or their delivery has stopped making progress. Does not wait for casts to an
     /// address that no node can host.
     pub(crate) async fn flush_deliverable(&self) {
-        let Some(routing) = self.find_extension::<Routing>() else { return };
-        let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
+        let queued = || self.count_deliverable();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
         while progress_at.elapsed() < STALL_TIMEOUT {
@@ -73,6 +72,13 @@ impl Node {
         }
     }
 
+    /// Counts the casts in the routers, and the envelopes that wait for a connection.
+    fn count_deliverable(&self) -> usize {
+        let routers = self.find_extension::<Routing>().map(|routing| routing.casting_routers());
+        let casts: usize = routers.iter().flatten().map(|router| router.deliverable()).sum();
+        casts + self.routing_peers().iter().map(|peer| peer.queued()).sum::<usize>()
+    }
+
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.
     pub(crate) async fn say_farewell_to_routers(&self) {
         let ask =
@@ -86,8 +92,12 @@ impl Node {
         let _ = timeout(STALL_TIMEOUT, all).await;
     }
 
-    /// Turns the casts that are still queued into dead letters, and refuses to queue more.
+    /// Turns the casts that are still queued into dead letters, and refuses to queue more. Fails the requests that still wait
+    /// for a connection.
     pub(crate) fn close_routers(&self) {
+        for peer in self.routing_peers() {
+            peer.refuse_waiting_requests();
+        }
         if let Some(routing) = self.find_extension::<Routing>() {
             routing.close();
             for router in &routing.casting_routers() {

@@ -20,11 +20,11 @@ use crate::panics::wake;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::round_trip;
-use crate::remote::route::copied;
-use crate::remote::slots::ReplySlot;
+use crate::remote::slots::{ReplySlot, SlotGuard};
 use crate::remote::wire::{Check, Header, MethodId, MethodKey, SpawnRequest};
 
 /// The name of a registered actor type, and its encoded arguments.
@@ -56,12 +56,13 @@ impl EncodedArgs {
     }
 }
 
-/// Spawns an actor on another node.
+/// Spawns an actor on another node. The caller keeps `guard`, to learn after a timeout whether the request was sent.
 async fn spawn_encoded(
     node: &Node,
     on: &NodeId,
     args: &EncodedArgs,
     options: LazyBox<Options>,
+    guard: &mut Option<SlotGuard>,
 ) -> Result<AnyPid, SpawnError> {
     let stays = || {
         SpawnError::BadArguments(
@@ -90,11 +91,13 @@ async fn spawn_encoded(
         Some(shutdown) => Header::SpawnChild(Box::new(request), shutdown),
         None => Header::Spawn(Box::new(request)),
     };
+
+    let timeout = options.answer_timeout();
     let answer = Arc::new(AnswerCell::new());
     let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
     peer.wait_for(call, Box::new(slot));
-    let _forget = peer.slot_guard(call);
-    peer.request(&header, args.check, &mut copied(&args.bytes))?;
+    let guard = guard.insert(peer.slot_guard(call));
+    guard.send(LaneKey::of_sender(), &header, args.check, &args.bytes, timeout)?;
     poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 
@@ -130,16 +133,22 @@ pub(crate) async fn spawn_encoded_on(
     options: LazyBox<Options>,
 ) -> Result<AnyPid, SpawnError> {
     let within = options.answer_timeout();
+    let mut guard = None;
     let spawned = async {
         if on != node.name() {
-            return spawn_encoded(node, on, args, options).await;
+            return spawn_encoded(node, on, args, options, &mut guard).await;
         }
         let (spawn_reply, answer) = SpawnReply::with_channel(options);
         let encoded = Cast { key: args.key, check: args.check, payload: &args.bytes };
         start_encoded(Source { node, from }, &args.type_name, encoded, spawn_reply);
         answer.await.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim)
     };
-    node.timeout(within, spawned).await.unwrap_or(Err(SpawnError::Timeout))
+
+    let answer = node.timeout(within, spawned).await;
+    answer.unwrap_or_else(|| {
+        let is_unsent = guard.is_some_and(SlotGuard::expire);
+        Err(if is_unsent { SpawnError::Overloaded } else { SpawnError::Timeout })
+    })
 }
 
 /// Receives the answer to a remote spawn. The bonds are installed here, on the session reader's thread, before any
@@ -159,6 +168,7 @@ impl ReplySlot for SpawnSlot {
     ) -> Option<Waker> {
         let error = match answer {
             Err(CallError::NoConnection(node)) => SpawnError::NoConnection(node),
+            Err(CallError::Overloaded) => SpawnError::Overloaded,
             Err(error) => SpawnError::InitFailed(ExitReason::error(error)),
             Ok(_) => SpawnError::InitFailed(ExitReason::error(
                 "the peer replied to the spawn request as if it were a call",

@@ -10,7 +10,7 @@ use std::task::Poll;
 
 use tokio::time::Instant;
 
-use super::{Call, Failed, Pending, PendingCall};
+use super::{Call, Failed, PendingCall};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::message::reply::Reply;
@@ -63,13 +63,15 @@ impl<R: Send + 'static> Reply<R> {
 }
 
 impl<R> PendingCall<R> {
-    /// Drops a call as soon as that cannot make the actor skip it. For a remote call, that is at once, and cancels it.
+    /// Drops a call as soon as that cannot make the actor skip it. That cancels a call which has left this node.
     async fn release(mut self) {
         poll_fn(|task| {
             let is_pending = Pin::new(&mut self).poll(task).is_pending();
-            let may_be_queued =
-                matches!(self.state, Pending::Local { .. } | Pending::Pushing { .. });
-            if is_pending && may_be_queued { Poll::Pending } else { Poll::Ready(()) }
+            if is_pending && self.state.is_skipped_if_dropped() {
+                Poll::Pending
+            } else {
+                Poll::Ready(())
+            }
         })
         .await;
     }

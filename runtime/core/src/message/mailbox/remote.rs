@@ -47,8 +47,7 @@ pub(crate) enum Verdict {
 /// Why a session was paused: the mailbox was full, or one method was.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// The mailbox was full when the actor had handled this many messages.
-    Mailbox(u64),
+    Mailbox,
     Method(usize),
 }
 
@@ -61,16 +60,17 @@ pub(super) struct Paused {
     pub(super) cause: Cause,
     /// The bytes that the session has sent since the pause.
     bytes: usize,
+    /// The session's position among all who wait.
+    pub(super) number: u64,
+    /// How many of the session's messages were accepted without room.
+    pub(super) excess: u64,
+    /// How many slots the session has been given since the pause.
+    pub(super) slots: u64,
 }
 
 impl Paused {
     fn is(&self, peer: &Arc<Peer>, key: ReceiverKey) -> bool {
         self.key == key && Arc::ptr_eq(&self.peer, peer)
-    }
-
-    /// Whether the actor has handled as many messages since the pause as the mailbox holds.
-    pub(super) fn has_waited(&self, handled: u64, capacity: u64) -> bool {
-        matches!(self.cause, Cause::Mailbox(since) if handled >= since.saturating_add(capacity))
     }
 
     /// Tells the session to resume. Must not be called under the mailbox's lock.
@@ -95,8 +95,11 @@ impl AnyMailbox {
         state.pressure.queue_bytes += bytes;
         let mut verdict = Verdict::Go;
         if !has_room {
-            let cause = Cause::Mailbox(self.handled());
-            verdict = state.pressure.waiting.note_full(arrival, cause, taken);
+            let waiting = &mut state.pressure.waiting;
+            if waiting.paused.is_empty() {
+                waiting.shared_until = self.handled();
+            }
+            verdict = waiting.note_full(arrival, Cause::Mailbox, count as u64, taken);
             self.update_attention(state);
         }
         // Only one full method is reported at a time. The others are reported when more messages arrive for them.
@@ -104,7 +107,7 @@ impl AnyMailbox {
             && let Some(method) = full.pop()
         {
             let cause = Cause::Method(method);
-            verdict = state.wait_list(WaitFor::Method).note_full(arrival, cause, taken);
+            verdict = state.wait_list(WaitFor::Method).note_full(arrival, cause, 0, taken);
         }
         verdict
     }
@@ -136,24 +139,42 @@ impl AnyMailbox {
 }
 
 impl WaitList {
-    /// Records that there was no room for messages that take `taken` bytes, and decides what to do about their session.
-    fn note_full(&mut self, arrival: &Arrival<'_>, cause: Cause, taken: usize) -> Verdict {
+    /// Records that there was no room for `excess` messages that take `taken` bytes, and decides what to do about their session.
+    fn note_full(
+        &mut self,
+        arrival: &Arrival<'_>,
+        cause: Cause,
+        excess: u64,
+        taken: usize,
+    ) -> Verdict {
         let session = arrival.peer.session_number();
         let key = arrival.key_of(cause);
         let sender = self.paused.iter_mut().find(|paused| paused.is(arrival.peer, key));
         match sender {
             Some(paused) if paused.session == session => {
+                paused.excess += excess;
                 paused.bytes = paused.bytes.saturating_add(taken);
                 if paused.bytes > AFTER_PAUSE_BYTES_MAX { Verdict::Flooding } else { Verdict::Go }
             }
             Some(earlier) => {
                 earlier.session = session;
                 earlier.bytes = 0;
+                earlier.excess += excess;
                 Verdict::Pause(key)
             }
             None => {
                 let peer = Arc::clone(arrival.peer);
-                self.paused.push(Paused { peer, session, key, cause, bytes: 0 });
+                let number = self.next_number();
+                self.paused.push_back(Paused {
+                    peer,
+                    session,
+                    key,
+                    cause,
+                    bytes: 0,
+                    number,
+                    excess,
+                    slots: 0,
+                });
                 Verdict::Pause(key)
             }
         }

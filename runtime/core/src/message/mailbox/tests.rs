@@ -282,3 +282,16 @@ fn room_that_a_woken_sender_has_taken_is_kept_for_it_no_longer() {
         assert!(poll(sending.as_mut(), &woken).is_ready());
     }
 }
+
+#[test]
+fn a_new_sender_leaves_the_room_to_one_that_was_woken_for_it() {
+    let (mailbox, actor, mut batch) = mailbox(Overflow::Wait);
+    (1..=2).for_each(|message| assert!(mailbox.push(message, None).is_ok()));
+    let (mut first, woken) = sender(&mailbox, 3);
+    assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
+    handle(&mailbox, &mut batch);
+
+    let _second = sender(&mailbox, 4);
+    assert_eq!(mailbox.try_push(5), Err(5));
+    assert!(poll(first.as_mut(), &woken).is_ready());
+}

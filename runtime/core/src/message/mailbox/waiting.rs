@@ -6,7 +6,12 @@
 //! Senders are woken in order of arrival, and must then claim the room themselves. A sender may fail to do so, because
 //! its future can be kept without being polled. It is then overtaken when the actor handles the next message. An actor
 //! that has no messages left waits for the woken senders: as with tokio's channels, waiting futures must be polled.
+//!
+//! Paused sessions stand in the same queue, and the first in it gets the slot of the next handled message. A session's
+//! messages were accepted without room, so it goes back to the end until it has had a slot for each. A local sender may
+//! use its slot although the mailbox is above its capacity, since that does not make the mailbox longer.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
@@ -19,20 +24,30 @@ use crate::message::trace::TraceContext;
 use crate::ordered::OrdMap;
 use crate::panics::wake;
 
-/// A wait list. It holds senders on this node, numbered in order of arrival, and sessions that were told to pause.
+/// A wait list. It holds senders on this node and sessions that were told to pause, numbered in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct WaitList {
     wakers: OrdMap<u64, Waker>,
-    /// How many senders have ever waited.
+    /// The last number that was given out.
     count: u64,
     /// How many senders were woken, and have neither claimed the room nor given up.
     woken: u64,
-    pub(super) paused: Vec<Paused>,
+    /// How many of the woken senders may exceed the capacity.
+    lent: u64,
+    pub(super) paused: VecDeque<Paused>,
+    /// While sessions are paused, the number of handled messages whose slots have been given out.
+    pub(super) shared_until: u64,
 }
 
 impl WaitList {
-    pub(super) const EMPTY: Self =
-        Self { wakers: OrdMap::new(), count: 0, woken: 0, paused: Vec::new() };
+    pub(super) const EMPTY: Self = Self {
+        wakers: OrdMap::new(),
+        count: 0,
+        woken: 0,
+        lent: 0,
+        paused: VecDeque::new(),
+        shared_until: 0,
+    };
 
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
@@ -42,6 +57,41 @@ impl WaitList {
     /// Whether senders on this node wait.
     pub(super) fn has_senders(&self) -> bool {
         !self.wakers.is_empty()
+    }
+
+    /// The room that the waiting and the woken senders need.
+    pub(super) fn reserved(&self) -> u64 {
+        self.wakers.len() as u64 + self.woken
+    }
+
+    pub(super) const fn next_number(&mut self) -> u64 {
+        self.count += 1;
+        self.count
+    }
+
+    /// Gives the slots of the messages that were handled since the last call to those who are first in the queue. Returns
+    /// the local sender that gets one, if any.
+    fn share_slots(&mut self, handled: u64) -> Vec<Waker> {
+        let mut slots = handled.saturating_sub(self.shared_until);
+        self.shared_until += slots;
+
+        // While a local sender waits, this is called for each message, so one slot is enough for those.
+        let first_sender = self.wakers.first_key_value().map_or(u64::MAX, |(number, _)| *number);
+        let mut senders = Vec::new();
+        if slots > 0 && self.paused.front().is_some_and(|first| first_sender < first.number) {
+            senders = self.take_first(1);
+            self.lent += 1;
+            slots -= 1;
+        }
+
+        let sessions_len = self.paused.len() as u64;
+        for position in 0..slots.min(sessions_len) {
+            let Some(mut first) = self.paused.pop_front() else { break };
+            first.slots += (slots - position).div_ceil(sessions_len);
+            first.number = self.next_number();
+            self.paused.push_back(first);
+        }
+        senders
     }
 
     /// Takes all waiters, so that they can be woken.
@@ -62,7 +112,11 @@ impl WaitList {
     }
 
     fn take_paused(&mut self, may_resume: &dyn Fn(&Paused) -> bool) -> Vec<Paused> {
-        self.paused.extract_if(.., |paused| may_resume(paused)).collect()
+        let mut taken = Vec::new();
+        while let Some(index) = self.paused.iter().position(may_resume) {
+            taken.extend(self.paused.remove(index));
+        }
+        taken
     }
 
     fn take_first(&mut self, at_most: u64) -> Vec<Waker> {
@@ -82,10 +136,7 @@ impl WaitList {
 
     /// Puts a sender into the list, at the end if it has no number yet. Returns its previous waker.
     fn put(&mut self, number: &mut Option<u64>, waker: &Waker) -> Option<Waker> {
-        let number = *number.get_or_insert_with(|| {
-            self.count += 1;
-            self.count
-        });
+        let number = *number.get_or_insert_with(|| self.next_number());
         self.wakers.insert(number, waker.clone())
     }
 
@@ -95,7 +146,9 @@ impl WaitList {
             return GaveUp::WhileWaiting(own);
         }
         self.woken -= 1;
-        GaveUp::AfterWaking { next: self.take_first(1).pop() }
+        let next = self.take_first(1).pop();
+        self.lent = self.lent.min(self.woken);
+        GaveUp::AfterWaking { next }
     }
 }
 
@@ -232,7 +285,7 @@ impl AnyMailbox {
                 if state.is_full(method) {
                     return Poll::Ready(Err(Refused::Full(())));
                 }
-                if waiter.may_claim_room(state) && self.has_room(state) {
+                if self.take_slot(&mut waiter, state) {
                     state.note_pushed(1);
                     append(&mut locked.queue);
                     self.wake(locked);
@@ -251,6 +304,30 @@ impl AnyMailbox {
                 appended => return appended.is_ok(),
             }
         }
+    }
+
+    /// Whether a sender may append its message now.
+    fn take_slot(&self, waiter: &mut Waiter<'_>, state: &mut State) -> bool {
+        if waiter.number.is_none() {
+            // An empty mailbox reserves nothing, or a woken sender that is not polled would block it for good.
+            let is_empty = state.pushed <= self.handled();
+            return state.pushed < state.next_check_at || self.has_free_room(state) || is_empty;
+        }
+        if !waiter.may_claim_room(state) {
+            return false;
+        }
+
+        let waiting = &mut state.pressure.waiting;
+        if waiting.lent > 0 {
+            waiting.lent -= 1;
+            return true;
+        }
+        self.has_room(state)
+    }
+
+    /// Whether there is more room than the senders that wait need.
+    fn has_free_room(&self, state: &mut State) -> bool {
+        self.recheck_room(state) && self.room(state) > state.pressure.waiting.reserved()
     }
 
     /// Whether the actor must check the mailbox when it takes the next message, because it was asked to stop or senders
@@ -291,16 +368,23 @@ impl AnyMailbox {
         self.full_at(state).saturating_sub(state.pushed)
     }
 
-    /// Takes the waiters that can continue, including at most `room` local senders. A paused session continues if the
-    /// mailbox is half empty, or if the actor has handled a mailbox's worth of messages since the pause. Without the
-    /// second condition, local senders could starve it.
+    /// Takes the waiters that can continue, including `room` local senders.
+    ///
+    /// A session continues once it has had a slot for each message that found no room. If no local sender waits, it waits for
+    /// half of the capacity more, or until the mailbox is half empty, so that it is not paused again by its next message.
     fn take_ready_waiters(&self, state: &mut State, room: u64) -> Wakeups {
-        let senders = state.pressure.waiting.take_first(room);
         let handled = self.handled();
-        let capacity = self.capacity;
-        let is_half_empty = state.is_half_empty(handled, capacity);
-        let may_resume = |paused: &Paused| is_half_empty || paused.has_waited(handled, capacity);
-        let paused = state.pressure.waiting.take_paused(&may_resume);
+        let is_half_empty = state.is_half_empty(handled, self.capacity);
+        let has_bytes = state.has_bytes(1, handled);
+        let waiting = &mut state.pressure.waiting;
+        let headroom = if waiting.has_senders() { 0 } else { self.capacity / 2 };
+
+        let mut senders = waiting.share_slots(handled);
+        senders.extend(waiting.take_first(room.saturating_sub(senders.len() as u64)));
+        let paused = waiting.take_paused(&|paused| {
+            is_half_empty || (has_bytes && paused.slots >= paused.excess + headroom)
+        });
+
         self.update_attention(state);
         Wakeups { senders, paused }
     }

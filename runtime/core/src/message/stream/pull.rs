@@ -11,8 +11,7 @@
 //!
 //! The reader sends the next `Pull` when it takes a batch. A stream lasts only as long as its session.
 //!
-//! Pulls bound each stream but not their sum, so a full lane refuses a batch as it refuses a cast, and the batch is
-//! sent again later.
+//! Pulls bound each stream but not their sum, so a batch waits for a busy connection as a request does.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -29,10 +28,11 @@ use crate::error::{CallError, CastError};
 use crate::message::reply::{RemoteCall, Reply};
 use crate::ordered::OrdMap;
 use crate::remote::answer::AnswerCell;
-use crate::remote::carrier::{LaneKey, Urgency};
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
+use crate::remote::send_options::Class;
 use crate::remote::slots::{ReplySlot, SlotGuard};
 use crate::remote::wire::{self, CallRef, Header};
 use crate::routing::locator::Retry;
@@ -160,18 +160,24 @@ struct Outgoing {
 }
 
 impl Outgoing {
-    /// Returns `false` if the queue to the peer is full, as it can be when many streams send at once.
+    /// Returns `false` if the queue to the peer is full, which takes hundreds of streams.
     fn try_send(&self, peer: &Arc<Peer>, stream: CallRef) -> bool {
-        let (lane, call) = (LaneKey::of_sender(), self.call);
-        let sent = peer.answer_as(Urgency::Refusable, lane, &Header::Reply { call }, &mut |out| {
+        let (lane, call) = (LaneKey::of_stream(stream), self.call);
+        let is_last = self.end.is_some();
+        let class = Class::Batch { stream, is_last };
+        let sent = peer.answer_as(class, lane, &Header::Reply { call }, &mut |out| {
             wire::append(&(self.len, &self.end), out.end())?;
             out.append_shared(&self.bytes);
             Ok(())
         });
-        if sent == Err(CastError::Overloaded) {
-            return false;
-        }
-        if sent.is_err() || self.end.is_some() {
+
+        let has_ended = match sent {
+            Err(CastError::Overloaded) => return false,
+            Err(_) => true,
+            // The route closes a stream whose last batch it has queued.
+            Ok(accepted) => is_last && !accepted.is_queued,
+        };
+        if has_ended {
             peer.sources.close(stream);
         }
         if let Some(why) = sent.err().and_then(CastError::unsendable) {

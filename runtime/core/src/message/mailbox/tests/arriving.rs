@@ -145,3 +145,32 @@ fn sender_elsewhere_continues_though_another_one_keeps_the_mailbox_full() {
     }
     assert_eq!(arrive(), Verdict::Pause(KEY), "the peer was resumed, and is paused again");
 }
+
+/// The session sends five times the capacity whenever it is resumed.
+#[test]
+fn a_local_sender_and_a_session_share_a_full_mailbox_which_stays_bounded() {
+    const LOCAL: u32 = 1;
+    let mailbox = Mailbox::<u32>::new(4, Overflow::Refuse);
+    let (woken, peer, mut batch) = (Arc::default(), peer(), Queue::default());
+    let is_paused = || !mailbox.locked.lock().state.pressure.waiting.paused.is_empty();
+    let mut sending = Box::pin(mailbox.push_wait(LOCAL, None));
+    let mut handled = Vec::new();
+
+    while handled.len() < 1000 {
+        while !is_paused() {
+            mailbox.push_all((0..20).map(|_| Item::Message(0)), &arrival(&peer, 1)).unwrap();
+        }
+        while poll(sending.as_mut(), &woken).is_ready() {
+            sending = Box::pin(mailbox.push_wait(LOCAL, None));
+        }
+        assert!(mailbox.fill().len <= 44);
+
+        match handle(&mailbox, &mut batch) {
+            Some(message) => handled.push(message),
+            None => assert!(poll(mailbox.take(&mut batch), &woken).is_ready()),
+        }
+    }
+
+    let local = handled.iter().filter(|message| **message == LOCAL).count();
+    assert!((450..=550).contains(&local), "{local}");
+}

@@ -1,0 +1,167 @@
+//! The operations of a [`Peer`] on envelopes that cannot be sent at once.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::error::{CallError, CastError};
+use crate::panics::wake;
+use crate::remote::carrier::{LaneKey, OutletError};
+use crate::remote::decoding::Source;
+use crate::remote::pause::ReceiverKey;
+use crate::remote::peer::{Accepted, Peer};
+use crate::remote::route::{Deferred, KEPT_ENVELOPE_BYTES_MAX, Route, State};
+use crate::remote::send_options::{Class, SendOptions, Timeout};
+use crate::remote::send_queue::Entry;
+use crate::remote::wire::{CallRef, MethodKey};
+
+impl Peer {
+    /// Queues an envelope unless the session accepts it after all, and dials if that is necessary and allowed.
+    pub(super) fn send_later(
+        self: &Arc<Self>,
+        options: SendOptions,
+        envelope: Vec<u8>,
+    ) -> Result<Accepted, CastError> {
+        let peer = &self.instance().node;
+        let no_connection = || CastError::NoConnection(peer.clone());
+        let node = self.owner().ok_or_else(no_connection)?;
+        if node.is_superseded(self.instance()) {
+            return Err(CastError::NoProc);
+        }
+        if envelope.len() > KEPT_ENVELOPE_BYTES_MAX {
+            let bytes_max = KEPT_ENVELOPE_BYTES_MAX;
+            return Err(CastError::TooLarge { bytes: envelope.len(), bytes_max });
+        }
+
+        // The limits count lengths, so spare capacity is released.
+        let envelope = envelope.into_boxed_slice().into();
+        let entry = Entry { options, envelope, since: Instant::now() };
+        self.change_route(|route| {
+            match route.state {
+                State::Down if options.dials => {
+                    route.state = State::Connecting(node.dial(self).ok_or_else(no_connection)?);
+                }
+                State::Down => return Err(no_connection()),
+                State::Connecting(_) if !options.outlives_session => return Err(no_connection()),
+                // Requests can fail safely, whereas a refused signal or answer would close the session.
+                State::Up(_)
+                    if options.class == Class::Forced && !route.queue.has_room_for(&entry) =>
+                {
+                    route.refuse_requests(&|sender| sender == options.lane);
+                }
+                State::Connecting(_) | State::Up(_) | State::Holding(_) => {}
+            }
+
+            let mut busy_lane = None;
+            if let Some(session) = route.direct(options.lane) {
+                let sent = Accepted { epoch: session.epoch, is_queued: false };
+                match session.send_entry(&entry, options.class) {
+                    Ok(()) => return Ok(sent),
+                    Err(OutletError::Closed) if options.makes_bond() => return Ok(sent),
+                    Err(OutletError::Busy { lane }) => busy_lane = Some(lane),
+                    Err(OutletError::Idle) => route.state = State::Holding(Arc::clone(session)),
+                    Err(error) => return Err(CastError::from_outlet(error, peer)),
+                }
+            }
+
+            if !route.keep(entry) {
+                return Err(CastError::Overloaded);
+            }
+            if let Some(lane) = busy_lane {
+                route.queue.wait_for(lane, options.lane);
+            }
+            Ok(Accepted { epoch: self.epoch(), is_queued: true })
+        })
+    }
+
+    /// Handles the session accepting envelopes again, and first sends the queued ones.
+    pub(super) fn resumed(self: &Arc<Self>) {
+        self.change_route(|route| {
+            if let State::Holding(session) = &route.state {
+                route.open_with(Arc::clone(session));
+            }
+        });
+    }
+
+    /// Takes back a queued request whose caller has gone. Returns `false` if the request was sent, or still will be.
+    pub(crate) fn withdraw(self: &Arc<Self>, call: CallRef) -> bool {
+        self.change_route(|route| route.withdraw(call))
+    }
+
+    /// Like [`Peer::withdraw`], for a queued request that has timed out.
+    pub(crate) fn expire(self: &Arc<Self>, call: CallRef, timeout: Timeout) -> bool {
+        self.change_route(|route| {
+            route.queue.note_missed(timeout);
+            route.withdraw(call)
+        })
+    }
+
+    /// Fails the requests that still wait, so that the casts and signals behind them leave before the session closes.
+    pub(crate) fn refuse_waiting_requests(self: &Arc<Self>) {
+        self.change_route(|route| route.refuse_requests(&|_| true));
+    }
+
+    /// Whether a request is in the queue.
+    pub(crate) fn is_queued(&self, call: CallRef) -> bool {
+        self.route.read(|route| route.queue.find(call).is_some())
+    }
+
+    /// The number of queued envelopes.
+    pub(crate) fn queued(&self) -> usize {
+        self.route.read(|route| route.queue.len())
+    }
+
+    /// Returns keys such that one envelope for each of them arrives after all casts that were accepted so far.
+    pub(crate) fn keys_of_casts(&self) -> Vec<LaneKey> {
+        // The queue is read first, because casts move from there to the session.
+        let mut keys: Vec<_> = self.route.read(|route| {
+            let casts = route.queue.options().filter(|options| options.class == Class::Cast);
+            casts.map(|options| options.lane).collect()
+        });
+        keys.dedup();
+
+        if let Some(session) = self.session() {
+            keys.extend(session.outlet.lane_keys());
+        }
+        keys
+    }
+
+    /// Waits until a refused cast is worth retrying, because the receiver, the queue and the lane have had room.
+    pub(crate) async fn ready_on(&self, lane: LaneKey, to: ReceiverKey, method: MethodKey) {
+        self.pauses.ready(to, method).await;
+        self.route.ready(lane).await;
+
+        let outlet = self.route.open().as_ref().map(|session| Arc::clone(&session.outlet));
+        if let Some(outlet) = outlet {
+            outlet.ready(lane).await;
+        }
+    }
+
+    /// Changes the route, and then does the work that the change has deferred.
+    pub(super) fn change_route<T>(self: &Arc<Self>, change: impl FnOnce(&mut Route) -> T) -> T {
+        let mut deferred = Vec::new();
+        let outcome = self.route.change(|route| {
+            let outcome = change(route);
+            deferred = std::mem::take(&mut route.deferred);
+            outcome
+        });
+        self.perform(deferred);
+        outcome
+    }
+
+    fn perform(self: &Arc<Self>, deferred: Vec<Deferred>) {
+        let Some(node) = self.owner() else { return };
+        for work in deferred {
+            match work {
+                Deferred::Refuse(call) => {
+                    let Some(slot) = self.take_slot(call) else { continue };
+                    let source = Source { node: &node, from: self };
+                    if let Some(caller) = slot.fill(source, Err(CallError::Overloaded)) {
+                        wake(caller);
+                    }
+                }
+                Deferred::Close(stream) => self.sources.close(stream),
+            }
+        }
+    }
+}

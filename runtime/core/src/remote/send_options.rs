@@ -1,0 +1,88 @@
+//! How an envelope is sent, and what happens to it if it cannot be sent at once.
+
+use std::time::Duration;
+
+use crate::message::erased::ActorType;
+use crate::remote::carrier::LaneKey;
+use crate::remote::envelope::Envelope;
+use crate::remote::wire::CallRef;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SendOptions {
+    pub(super) lane: LaneKey,
+    pub(super) class: Class,
+    /// Whether to open a session for the envelope if there is none.
+    pub(super) dials: bool,
+    /// Whether the envelope is still meaningful in the next session. An answer is not, because its request failed with
+    /// the session that carried it.
+    pub(super) outlives_session: bool,
+    /// Whether this is a cast of the program. Its sender is not told if it is lost on the way, so the loss is counted.
+    pub(super) is_cast: bool,
+}
+
+/// Decides what a busy connection does with an envelope.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// It is refused.
+    Cast,
+    /// A signal or an answer, which is accepted anyway.
+    Forced,
+    /// A call, a spawn, a function call or a lookup, which waits until its timeout.
+    Request { call: CallRef, timeout: Timeout },
+    /// Items of a stream, which wait without a timeout.
+    Batch { stream: CallRef, is_last: bool },
+}
+
+/// The timeout of a request, in the unit of the wire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Timeout {
+    pub(crate) millis: u32,
+}
+
+impl Timeout {
+    #[inline]
+    pub(crate) fn new(timeout: Duration) -> Self {
+        Self { millis: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1) }
+    }
+
+    pub(super) fn duration(self) -> Duration {
+        Duration::from_millis(self.millis.into())
+    }
+}
+
+impl Class {
+    #[inline]
+    pub(super) const fn waits(self) -> bool {
+        matches!(self, Self::Request { .. } | Self::Batch { .. })
+    }
+}
+
+impl SendOptions {
+    /// The options for a cast to an actor of this type, on the given lane.
+    #[inline]
+    pub(crate) const fn cast_to(actor: &ActorType, lane: LaneKey) -> Self {
+        let is_cast = !actor.is_built_in;
+        Self { lane, class: Class::Cast, dials: true, outlives_session: true, is_cast }
+    }
+
+    #[inline]
+    pub(crate) const fn request(lane: LaneKey, call: CallRef, timeout: Timeout) -> Self {
+        let class = Class::Request { call, timeout };
+        Self { lane, class, dials: true, outlives_session: true, is_cast: false }
+    }
+
+    /// Tells the transport what kind of envelope this is.
+    #[inline]
+    pub(super) const fn mark(&self, envelope: &mut Envelope) {
+        envelope.set_cast(self.is_cast);
+        envelope.set_request(self.class.waits());
+    }
+
+    /// Whether this is a signal that may create a link or a monitor.
+    ///
+    /// A closing session counts as having accepted such a signal. The bond then breaks with the session, after this
+    /// node's services have learned of the loss. The other signals that match have no answer.
+    pub(super) fn makes_bond(&self) -> bool {
+        self.dials && self.class == Class::Forced
+    }
+}

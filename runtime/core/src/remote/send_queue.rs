@@ -1,0 +1,262 @@
+//! The envelopes that wait for one peer: all of them while no session accepts any, and otherwise the requests that found
+//! their lane busy, with whatever their senders have sent since. This module decides the order; `route` sends.
+//!
+//! One sender's envelopes leave in order. Senders that wait for the same lane share it equally by bytes (self-clocked fair
+//! queueing), so requests of one size leave in order of arrival, and a small one does not wait for all large ones.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::ordered::OrdMap;
+use crate::remote::carrier::LaneKey;
+use crate::remote::send_options::{Class, SendOptions, Timeout};
+use crate::remote::wire::CallRef;
+
+#[cfg(test)]
+mod tests;
+
+/// The bytes of requests that wait for one peer. A further request fails at once with `Overloaded`. A sender's own
+/// requests count twice against it, so that one sender leaves half of the room to the others.
+const REQUEST_BYTES_MAX: usize = 64 << 20;
+
+/// What a waiting request is taken to need in addition to its envelope.
+const REQUEST_OVERHEAD_BYTES: usize = 256;
+
+/// The number of casts that wait for one peer. Further ones are refused with `Overloaded`.
+const CASTS_MAX: usize = 4096;
+
+/// The bytes of those casts, with the same effect. A single cast may be larger.
+const CAST_BYTES_MAX: usize = 1 << 20;
+
+/// The bytes of signals and answers that wait for one peer. It is half of the hard limit of a lane, which must accept
+/// them all at once.
+pub(super) const FORCED_BYTES_MAX: usize = 32 << 20;
+
+/// Under overload, a request is sent only if it has this many times as long left as it has waited.
+const TIME_LEFT_FACTOR: u32 = 3;
+
+#[derive(Default)]
+pub(super) struct SendQueue {
+    entries: OrdMap<Position, Entry>,
+    requests: OrdMap<CallRef, Position>,
+    senders: OrdMap<u64, Sender>,
+    /// The senders whose first envelope waits for a busy lane.
+    ranked: OrdMap<Rank, LaneKey>,
+    /// For each lane, the `due` of the last request that it took.
+    served: OrdMap<u8, u64>,
+    pushed: u64,
+    casts_len: usize,
+    cast_bytes: usize,
+    forced_bytes: usize,
+    request_bytes: usize,
+    /// The longest timeout that a queued request has missed since the queue was last empty.
+    missed: Duration,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    sender: u64,
+    number: u64,
+}
+
+pub(super) struct Entry {
+    pub(super) options: SendOptions,
+    pub(super) envelope: Bytes,
+    pub(super) since: Instant,
+}
+
+#[derive(Default)]
+struct Sender {
+    len: usize,
+    request_bytes: usize,
+    rank: Option<Rank>,
+}
+
+/// Orders the senders that wait for a lane.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    lane: u8,
+    /// How many bytes each sender has had when this request is complete.
+    due: u64,
+    number: u64,
+}
+
+impl Position {
+    pub(super) const fn sender(self) -> LaneKey {
+        LaneKey(self.sender)
+    }
+}
+
+impl Entry {
+    /// The bytes that count against the limit of the entry's class.
+    fn weight(&self) -> usize {
+        let overhead = if self.options.class.waits() { REQUEST_OVERHEAD_BYTES } else { 0 };
+        self.envelope.len() + overhead
+    }
+}
+
+/// Adding and removing.
+impl SendQueue {
+    pub(super) fn has_room_for(&self, entry: &Entry) -> bool {
+        match entry.options.class {
+            Class::Cast => {
+                let fits = self.cast_bytes + entry.weight() <= CAST_BYTES_MAX;
+                !self.has_casts() || (fits && self.casts_len < CASTS_MAX)
+            }
+            Class::Forced => {
+                self.is_empty() || self.forced_bytes + entry.weight() <= FORCED_BYTES_MAX
+            }
+            Class::Request { .. } | Class::Batch { .. } => {
+                let sender = self.senders.get(&entry.options.lane.0);
+                let own_bytes = sender.map_or(0, |sender| sender.request_bytes);
+                self.request_bytes + own_bytes < REQUEST_BYTES_MAX
+            }
+        }
+    }
+
+    pub(super) fn push(&mut self, entry: Entry) {
+        self.pushed += 1;
+        let position = Position { sender: entry.options.lane.0, number: self.pushed };
+        let sender = self.senders.entry(position.sender).or_default();
+        sender.len += 1;
+
+        match entry.options.class {
+            Class::Cast => {
+                self.casts_len += 1;
+                self.cast_bytes += entry.weight();
+            }
+            Class::Forced => self.forced_bytes += entry.weight(),
+            Class::Request { .. } | Class::Batch { .. } => {
+                sender.request_bytes += entry.weight();
+                self.request_bytes += entry.weight();
+            }
+        }
+        if let Class::Request { call, .. } = entry.options.class {
+            self.requests.insert(call, position);
+        }
+        self.entries.insert(position, entry);
+    }
+
+    /// Removes an entry. A sender that has further entries keeps its rank.
+    pub(super) fn remove(&mut self, position: Position) {
+        let Some(entry) = self.entries.remove(&position) else { return };
+        let Some(sender) = self.senders.get_mut(&position.sender) else { return };
+        sender.len -= 1;
+
+        match entry.options.class {
+            Class::Cast => {
+                self.casts_len -= 1;
+                self.cast_bytes -= entry.weight();
+            }
+            Class::Forced => self.forced_bytes -= entry.weight(),
+            Class::Request { .. } | Class::Batch { .. } => {
+                sender.request_bytes -= entry.weight();
+                self.request_bytes -= entry.weight();
+            }
+        }
+        if let Class::Request { call, .. } = entry.options.class {
+            self.requests.remove(&call);
+        }
+
+        if sender.len == 0 {
+            if let Some(rank) = sender.rank {
+                self.ranked.remove(&rank);
+            }
+            self.senders.remove(&position.sender);
+        }
+        if self.is_empty() {
+            *self = Self::default();
+        }
+    }
+}
+
+/// Sharing a busy lane.
+impl SendQueue {
+    /// Lets a sender's first envelope wait for a lane.
+    pub(super) fn wait_for(&mut self, lane: u8, key: LaneKey) {
+        let Some(position) = self.first_of(key) else { return };
+        let weight = self.entry(position).map_or(0, Entry::weight) as u64;
+        let served = self.served.get(&lane).copied().unwrap_or(0);
+        let rank = Rank { lane, due: served + weight, number: position.number };
+
+        let Some(sender) = self.senders.get_mut(&key.0) else { return };
+        if let Some(earlier) = sender.rank.replace(rank) {
+            self.ranked.remove(&earlier);
+        }
+        self.ranked.insert(rank, key);
+    }
+
+    /// Returns the envelope that a lane takes next.
+    pub(super) fn next_for(&mut self, lane: u8) -> Option<Position> {
+        let (rank, sender) = self.ranked.range(Rank { lane, due: 0, number: 0 }..).next()?;
+        if rank.lane != lane {
+            return None;
+        }
+
+        self.served.insert(lane, rank.due);
+        self.first_of(*sender)
+    }
+
+    /// Records that a request which had to wait has timed out, whether or not it was sent. That is the sign of overload.
+    pub(super) fn note_missed(&mut self, timeout: Timeout) {
+        if !self.ranked.is_empty() {
+            self.missed = self.missed.max(timeout.duration());
+        }
+    }
+
+    /// Whether a request has too little time left to be worth sending.
+    ///
+    /// Under lasting overload, each request would otherwise leave just before its deadline, and none would be answered in
+    /// time. A missed short timeout says nothing about a request that has more time left than that.
+    pub(super) fn is_too_late(&self, entry: &Entry, now: Instant) -> bool {
+        let Class::Request { timeout, .. } = entry.options.class else { return false };
+        let waited = now - entry.since;
+        let time_left = timeout.duration().saturating_sub(waited);
+        time_left <= self.missed.min(waited * TIME_LEFT_FACTOR)
+    }
+}
+
+/// Lookups.
+impl SendQueue {
+    pub(super) const fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) const fn has_casts(&self) -> bool {
+        self.casts_len > 0
+    }
+
+    pub(super) fn has_sender(&self, key: LaneKey) -> bool {
+        self.senders.contains_key(&key.0)
+    }
+
+    pub(super) fn entry(&self, position: Position) -> Option<&Entry> {
+        self.entries.get(&position)
+    }
+
+    pub(super) fn find(&self, call: CallRef) -> Option<Position> {
+        self.requests.get(&call).copied()
+    }
+
+    pub(super) fn first_of(&self, key: LaneKey) -> Option<Position> {
+        let (first, _) = self.entries.range(Position { sender: key.0, number: 0 }..).next()?;
+        if first.sender == key.0 { Some(*first) } else { None }
+    }
+
+    pub(super) fn oldest_first(&self) -> Vec<Position> {
+        let mut all: Vec<_> = self.entries.keys().copied().collect();
+        all.sort_unstable_by_key(|position| position.number);
+        all
+    }
+
+    /// The options of all entries, grouped by sender.
+    pub(super) fn options(&self) -> impl Iterator<Item = &SendOptions> {
+        self.entries.values().map(|entry| &entry.options)
+    }
+}

@@ -1,0 +1,94 @@
+use super::*;
+use crate::Supervisor;
+use crate::message::erased::ActorType;
+
+const LANE: u8 = 1;
+
+fn request(sender: u64, call: u64, bytes: usize) -> Entry {
+    let options = SendOptions::request(LaneKey(sender), CallRef(call), Timeout { millis: 4000 });
+    Entry { options, envelope: vec![0; bytes].into(), since: Instant::now() }
+}
+
+fn push_waiting(queue: &mut SendQueue, entry: Entry) {
+    let sender = entry.options.lane;
+    let is_first = !queue.has_sender(sender);
+    queue.push(entry);
+    if is_first {
+        queue.wait_for(LANE, sender);
+    }
+}
+
+/// Empties the queue, and returns the senders in the order in which they were served.
+fn served(queue: &mut SendQueue) -> Vec<u64> {
+    let mut senders = Vec::new();
+    while let Some(position) = queue.next_for(LANE) {
+        queue.remove(position);
+        queue.wait_for(LANE, position.sender());
+        senders.push(position.sender().0);
+    }
+    senders
+}
+
+#[test]
+fn senders_alternate_and_a_small_request_goes_first() {
+    let mut queue = SendQueue::default();
+    for (call, sender) in (0..).zip([9, 9, 9, 5, 5, 7]) {
+        push_waiting(&mut queue, request(sender, call, 16 << 10));
+    }
+    push_waiting(&mut queue, request(1, 100, 10));
+
+    assert_eq!(queue.next_for(LANE - 1), None);
+    assert_eq!(served(&mut queue), [1, 9, 5, 7, 9, 5, 9]);
+    assert!(queue.is_empty());
+}
+
+#[test]
+fn one_sender_fills_half_of_the_room_and_all_senders_fill_the_rest() {
+    let mut queue = SendQueue::default();
+    let mut try_push = |sender, call| {
+        let entry = request(sender, call, 1 << 20);
+        let has_room = queue.has_room_for(&entry);
+        if has_room {
+            queue.push(entry);
+        }
+        has_room
+    };
+
+    assert_eq!((0..100).filter(|call| try_push(1, *call)).count(), 32);
+    assert_eq!((100..200).filter(|call| try_push(*call, *call)).count(), 32);
+}
+
+#[test]
+fn a_request_is_shed_early_only_after_a_timeout_as_long_as_its_own_was_missed() {
+    let mut queue = SendQueue::default();
+    push_waiting(&mut queue, request(1, 1, 10));
+    let entry = request(2, 2, 10);
+    let is_late = |queue: &SendQueue| {
+        [900, 1100, 3800, 4000]
+            .map(|waited| queue.is_too_late(&entry, entry.since + Duration::from_millis(waited)))
+    };
+
+    assert_eq!(is_late(&queue), [false, false, false, true]);
+    queue.note_missed(Timeout { millis: 500 });
+    assert_eq!(is_late(&queue), [false, false, true, true]);
+    queue.note_missed(Timeout { millis: 4000 });
+    assert_eq!(is_late(&queue), [false, true, true, true]);
+    served(&mut queue);
+    assert_eq!(is_late(&queue), [false, false, false, true], "the overload is over");
+}
+
+/// The long cast is accepted because it is the first one. A signal without room would close the session.
+#[test]
+fn signals_have_room_behind_a_long_cast() {
+    let entry = |class, bytes| {
+        let cast = SendOptions::cast_to(ActorType::of::<Supervisor>(), LaneKey(1));
+        Entry { options: SendOptions { class, ..cast }, ..request(1, 1, bytes) }
+    };
+    let mut queue = SendQueue::default();
+
+    for (class, bytes) in [(Class::Cast, FORCED_BYTES_MAX + 1), (Class::Forced, FORCED_BYTES_MAX)] {
+        assert!(queue.has_room_for(&entry(class, bytes)));
+        queue.push(entry(class, bytes));
+        assert!(!queue.has_room_for(&entry(class, 1)));
+    }
+}
