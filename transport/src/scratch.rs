@@ -12,6 +12,7 @@ thread_local! {
 }
 
 /// Runs `work` with an empty buffer. `work` may take its content.
+#[inline]
 pub(crate) fn with_buffer<T>(work: impl FnOnce(&mut Envelope) -> T) -> T {
     BUFFER.with(|buffer| {
         // A send from within encoding finds the buffer borrowed, and gets a new one.

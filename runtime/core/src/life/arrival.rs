@@ -6,8 +6,7 @@ use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::message::erased::{self, ActorType, AnyMessage};
-use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
-use crate::message::queue::Queue;
+use crate::message::mailbox::{Arrival, Arrived, Item, Overflow, Verdict};
 use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
 use crate::node::problems::Loss;
@@ -44,14 +43,13 @@ type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcar
 
 impl<A: Actor> ActorCell<A> {
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
-        let mut messages = Queue::with_capacity(delivery.casts.len());
+        let mut messages = Arrived::with_capacity(delivery.casts.len());
         let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
-            messages
-                .push_back(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
             Ok(())
         });
         let Some(key) = delivery.paused else {
-            if let Some(item) = messages.pop_front()
+            if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
                 && let Err(refused) = self.offer(message, bytes)
             {
@@ -208,7 +206,7 @@ fn decode(
     back: Option<RemoteReply>,
     keep: Decode<'_>,
 ) -> Result<(), CallError> {
-    let remote = (actor.remote)().ok_or(CallError::NoProc)?;
+    let Some(remote) = (actor.remote)() else { return Err(CallError::NoProc) };
     let method = (remote.methods)().iter().position(|method| method.key == key);
     let agrees = |method: &usize| {
         check.0.is_empty() || check.agrees_with(Checks::method((remote.checks)(), *method))

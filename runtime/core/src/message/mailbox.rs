@@ -8,6 +8,7 @@
 //! because there are never more of them than the actor has asked for. Exit signals that are sent with `exit` are the
 //! exception, and have their own limit.
 
+mod arrived;
 mod contention;
 mod guards;
 mod item;
@@ -20,6 +21,7 @@ mod waiting;
 use std::sync::OnceLock;
 use std::task::Waker;
 
+pub(crate) use arrived::Arrived;
 use contention::Backoff;
 pub use item::Overflow;
 pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused};

@@ -108,6 +108,7 @@ pub(crate) fn is_continued() -> bool {
 }
 
 /// Whether a message that this thread sends must carry a trace context.
+#[inline]
 pub(crate) fn is_wanted() -> bool {
     is_enabled() || (bridge::IS_PRESENT && current().is_some())
 }

@@ -73,13 +73,16 @@ impl Batch<'_> {
         envelopes: impl IntoIterator<Item = &'e [u8]>,
     ) -> Result<(), ProtocolViolation> {
         let mut run = CastRun::default();
-        // Runs of casts bypass the admission of envelopes.
+        // Casts, calls and replies bypass the admission of envelopes.
         let admits_all = self.session.node().only_callee().get().is_none();
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
             let (check, envelope) = Check::split(envelope);
             let Some((to, method, payload)) = wire::split_cast(envelope).filter(|_| admits_all)
             else {
                 self.deliver_run(&mut run);
+                if admits_all {
+                    return self.deliver_admitted(check, envelope);
+                }
                 return self.deliver_one(check, envelope);
             };
             self.wakes.stop_batching();
@@ -94,6 +97,7 @@ impl Batch<'_> {
         outcome
     }
 
+    #[inline]
     fn deliver_run(&self, run: &mut CastRun<'_>) {
         if !run.casts.is_empty() {
             let cell = self.session.node().cell(run.to);
@@ -103,6 +107,28 @@ impl Batch<'_> {
         }
     }
 
+    /// Delivers a call or a reply without the dispatch over all headers. One with a trace has another header, so it takes
+    /// the general path.
+    fn deliver_admitted(
+        &mut self,
+        check: Check<'_>,
+        envelope: &[u8],
+    ) -> Result<(), ProtocolViolation> {
+        match wire::split_frequent(envelope) {
+            Some((Header::Call { to, method, call, deadline_ms }, payload)) => {
+                self.wakes.stop_batching();
+                let cast = Cast { key: self.session.method(method)?, check, payload };
+                self.session.on_call(to, cast, call, deadline_ms);
+            }
+            Some((Header::Reply { call }, reply)) if check.0.is_empty() => {
+                self.wakes.add(self.session.answer(call, Ok(reply)));
+            }
+            Some(_) | None => self.deliver_one(check, envelope)?,
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
     fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
         if !matches!(

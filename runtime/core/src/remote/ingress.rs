@@ -229,7 +229,7 @@ impl SessionIngress {
             }
             Header::Call { to, method, call, deadline_ms } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
-                self.on_call(to, cast, call, Duration::from_millis(deadline_ms.into()));
+                self.on_call(to, cast, call, deadline_ms);
             }
             Header::RoutedCast { to, method, back } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
@@ -308,10 +308,11 @@ impl SessionIngress {
     }
 
     #[inline]
-    fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, time_left: Duration) {
+    pub(super) fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, deadline_ms: u32) {
         let Some(cell) = self.node.cell(to).filter(|cell| self.node.accepts_calls(cell)) else {
             return self.node.refuse_call(&self.peer, to, call);
         };
+        let time_left = Duration::from_millis(deadline_ms.into());
         let back = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
         let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
         self.peer.on_verdict(&self.node, &*cell, verdict);
@@ -329,6 +330,7 @@ impl SessionIngress {
         }
     }
 
+    #[inline]
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
         let key = self.node.types().method(method);
         key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
@@ -426,7 +428,8 @@ impl SessionIngress {
     }
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
-    fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
+    #[inline]
+    pub(super) fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
         let Some(slot) = self.peer.take_slot(call) else {
             // The caller has given up. The late reply may have opened a stream, which must not wait for a reader.
             if answer.is_ok() {

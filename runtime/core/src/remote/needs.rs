@@ -79,6 +79,7 @@ impl Needs {
 
 impl Peer {
     /// Records that something other than background traffic was sent.
+    #[inline]
     pub(super) fn note_used(&self) {
         // The flag is usually set already, and a store for each message would slow down all senders to this peer.
         if !self.used.load(Ordering::Relaxed) {

@@ -91,14 +91,19 @@ impl Pauses {
     }
 
     /// Whether the receiver is paused, either entirely or for this method.
+    #[inline]
     pub(crate) fn is_paused(&self, key: ReceiverKey, method: MethodKey) -> bool {
-        self.any.load(Ordering::Acquire) && {
-            let keys = self.keys.lock();
-            keys.contains(&key) || keys.contains(&key.of_method(method))
-        }
+        self.has_any() && self.contains(key, method)
+    }
+
+    #[cold]
+    fn contains(&self, key: ReceiverKey, method: MethodKey) -> bool {
+        let keys = self.keys.lock();
+        keys.contains(&key) || keys.contains(&key.of_method(method))
     }
 
     /// Whether any receiver is paused.
+    #[inline]
     pub(crate) fn has_any(&self) -> bool {
         self.any.load(Ordering::Acquire)
     }

@@ -45,6 +45,8 @@ thread_local! {
     /// Whether [`AFTER_POLL`] has entries. Unlike that, it has no destructor, and so is cheap to read.
     static HAS_DEFERRED: Cell<bool> = const { Cell::new(false) };
     static AFTER_POLL: RefCell<Vec<Deferred>> = const { RefCell::new(Vec::new()) };
+    /// Whether [`NUMBERS`] is set. Unlike that, it has no destructor, and so is cheap to read.
+    static HAS_NUMBERS: Cell<bool> = const { Cell::new(false) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
@@ -79,6 +81,7 @@ impl LaneKey {
     }
 
     /// The key of the current sender: the actor, task or thread that calls this.
+    #[inline]
     pub(crate) fn of_sender() -> Self {
         match ACTOR.get() {
             0 => Self::of_task_or_thread(),
@@ -129,7 +132,9 @@ impl LaneKey {
 
     fn of_task_or_thread() -> Self {
         let task = task::try_id();
-        if let Some(number) = NumberedSenders::number_of(task) {
+        if HAS_NUMBERS.get()
+            && let Some(number) = NumberedSenders::number_of(task)
+        {
             return Self::hashed(TASKS, number);
         }
         match task {
@@ -157,6 +162,7 @@ impl NumberedSenders {
     #[must_use]
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
+        HAS_NUMBERS.set(true);
         crate::node::timings::restart_draws();
         Self(PhantomData)
     }
@@ -176,6 +182,7 @@ impl NumberedSenders {
 impl Drop for NumberedSenders {
     fn drop(&mut self) {
         NUMBERS.set(None);
+        HAS_NUMBERS.set(false);
     }
 }
 

@@ -127,7 +127,7 @@ impl SlotGuard {
     ) -> Result<(), CastError> {
         let timeout = Timeout::new(timeout);
         let options = SendOptions::request(lane, self.call, timeout);
-        let accepted = self.peer.request(options, header, check, &mut copied(payload))?;
+        let accepted = self.peer.send(&options, check, header, &mut copied(payload))?;
         if accepted.is_queued {
             self.queued = Some(timeout);
         }

@@ -10,7 +10,7 @@ use super::contention::Backoff;
 use super::state::{Locked, State, StopRequest};
 use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 use super::waiting::Wakeups;
-use super::{AnyMailbox, Arrival, Dropped, Item, Overflow, Refused, Shared, Verdict};
+use super::{AnyMailbox, Arrival, Arrived, Dropped, Item, Overflow, Refused, Shared, Verdict};
 use crate::lazy::SmallReason;
 use crate::message::queue::Queue;
 use crate::message::trace::TraceContext;
@@ -136,18 +136,14 @@ impl<M: Send + 'static> Mailbox<M> {
 
     /// Moves messages from another node into the mailbox, even if there is no room. They stay in `messages` if the mailbox
     /// has stopped accepting messages.
-    pub(crate) fn push_arrived(
-        &self,
-        messages: &mut Queue<Item<M>>,
-        arrival: &Arrival<'_>,
-    ) -> Verdict {
+    pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
         let mut locked = self.shared.locked.lock();
         let (Locked { state, queue }, count) = (&mut *locked, messages.len());
         if state.is_shut || count == 0 {
             return Verdict::Go;
         }
         let (has_full_methods, mut full) = (state.has_full_methods(), Vec::new());
-        while let Some(item) = messages.pop_front() {
+        while let Some(item) = messages.pop() {
             if has_full_methods && let Some(message) = item.message() {
                 state.note_if_full((self.guarded)(message), &mut full);
             }
@@ -325,8 +321,10 @@ impl<M: Send + 'static> Mailbox<M> {
         messages: impl Iterator<Item = Item<M>>,
         arrival: &Arrival<'_>,
     ) -> Result<Verdict, ()> {
-        let mut messages = messages.collect();
-        Some(self.push_arrived(&mut messages, arrival)).filter(|_| messages.is_empty()).ok_or(())
+        let mut arrived = Arrived::with_capacity(0);
+        messages.for_each(|message| arrived.push(message));
+        let verdict = self.push_arrived(&mut arrived, arrival);
+        if arrived.len() == 0 { Ok(verdict) } else { Err(()) }
     }
 
     pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
