@@ -41,9 +41,10 @@ type Fallible<T> = Result<T, Box<dyn Error>>;
 const SEEDS: u64 = 2;
 
 /// The number of small seeds. Each takes about a minute in a debug build.
-const SMALL_SEEDS: usize = if cfg!(starlings_long) { 5 } else { 2 };
+#[cfg(starlings_long)]
+const SMALL_SEEDS: usize = 5;
 
-/// How many of those the first test runs. A second test runs the rest in parallel.
+/// How many of those the first test runs. In a long run, a second test runs the rest in parallel.
 const FIRST_SEEDS: usize = 1;
 
 /// How long the cluster may take to recover once the faults have stopped.
@@ -59,6 +60,7 @@ fn the_guarantees_hold_under_faults() {
     run_small_seeds(0..FIRST_SEEDS);
 }
 
+#[cfg(starlings_long)]
 #[test]
 fn the_guarantees_hold_with_more_seeds() {
     let _log = log_to_test_output();

@@ -222,7 +222,7 @@ fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_act
 fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_has_a_timeout() {
     for timeout in [None, Some(secs(5))] {
         simulate(async |world| {
-            let shop = Shop::start(&world, timeout).await?;
+            let shop = Shop::on(&world, FEW_VOTERS, timeout).await?;
             let ids = shop.agenda("x").set(vec![1], secs(1), Task::Succeed).await?;
             let time = if timeout.is_some() { secs(10) } else { secs(920) };
             shop.agenda("x").work(time)?;
@@ -504,7 +504,7 @@ fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
 #[ignore = "second tier"]
 fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
     simulate(async |world| {
-        let shop = Shop::start(&world, None).await?;
+        let shop = Shop::on(&world, FEW_VOTERS, None).await?;
         let ids = shop.agenda("x").set(vec![1], secs(20), Task::Succeed).await?;
         shop.set_outage(true);
         sleep(secs(320)).await;

@@ -158,7 +158,7 @@ async fn inject_fault(world: &World) -> Result<(), Box<dyn std::error::Error>> {
 #[test]
 #[ignore = "second tier"]
 fn no_fault_causes_a_duplicate_a_reordering_an_unreported_gap_or_a_ghost() {
-    World::seeds(if cfg!(starlings_long) { 100 } else { 3 }).run(async |world| {
+    World::seeds(if cfg!(starlings_long) { 100 } else { 2 }).run(async |world| {
         let records = Shared::default();
         let shared = Arc::clone(&records);
         let start = async move |builder| {

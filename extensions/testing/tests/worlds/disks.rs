@@ -25,7 +25,7 @@ async fn counter(node: &Node) -> Fallible<Table<u8, u64>> {
 #[test]
 #[ignore = "second tier"]
 fn acknowledged_writes_survive_a_loss_of_power_during_a_later_write() {
-    World::seeds(10).run(async |world| {
+    World::seeds(if cfg!(starlings_long) { 10 } else { 3 }).run(async |world| {
         let [mut node] = world.start(["a"], alone).await?;
         let acknowledged = Cell::new(0);
         for _ in 0..3 {

@@ -93,7 +93,7 @@ impl Sent {
 fn all_keys_answer_after_a_tenth_of_the_nodes_is_lost() {
     let size: usize = std::env::var("STARLINGS_NODES").map_or(10, |size| size.parse().unwrap());
     let keys = size * KEYS_PER_NODE;
-    World::seeds(1).run(async |world| {
+    starlings_fixtures::seeds(1).run(async |world| {
         let nodes = world.start_all((0..size).map(|number| format!("n{number}")), host).await?;
         let mut before = Sent::default();
         let mut report = async |phase: &str| -> Fallible<()> {

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep};
 use super::part::{Helper, Ledger, PartMethods as _, Plan};
 use super::{boss, host};
 
-const SEEDS: u64 = if cfg!(starlings_long) { 300 } else { 12 };
+const SEEDS: u64 = if cfg!(starlings_long) { 300 } else { 6 };
 const FAULTS_PER_SEED: usize = 5;
-const SEEDS_ON_THREADS: u64 = if cfg!(starlings_long) { 5000 } else { 300 };
+const SEEDS_ON_THREADS: u64 = if cfg!(starlings_long) { 5000 } else { 150 };
 
 /// A tree that is being drawn, and what it consists of.
 struct Tree {

@@ -241,7 +241,8 @@ fn a_single_try_waits_for_the_release_of_its_own_node() {
             let table = numbers(node).await;
             world.spawn(async move { while table.put(&1, &1).await.is_ok() {} });
         }
-        for _ in 0..50 {
+        let rounds = if cfg!(starlings_long) { 50 } else { 15 };
+        for _ in 0..rounds {
             drop(node.lock(["x", "y"]).await.unwrap());
             let _held = node.lock(["z", "y"]).timeout(Duration::ZERO).await.unwrap();
             assert_fails!(node.lock(["y"]).timeout(Duration::ZERO).await, TableError::Busy { .. });

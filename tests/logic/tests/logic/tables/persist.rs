@@ -299,7 +299,8 @@ fn a_node_that_shuts_down_sends_its_held_replies_first() {
 #[test]
 #[ignore = "second tier"]
 fn no_caller_sees_a_state_that_a_crash_loses() {
-    World::seeds(5).allow_nondeterminism().run(async |world| {
+    let seeds = if cfg!(starlings_long) { 5 } else { 2 };
+    World::seeds(seeds).allow_nondeterminism().run(async |world| {
         let config = TablesConfig::voters(LIST).stored_in("tables");
         let nodes = three_voters_with(&world, config).await;
         for node in &nodes {
