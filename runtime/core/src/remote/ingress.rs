@@ -266,9 +266,7 @@ impl SessionIngress {
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
             Header::Stopping { has_actors } => self.node.on_stopping(&self.peer, has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
-            Header::Drained { from, to } => {
-                report_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
-            }
+            Header::Drained { from, to } => self.on_drained(from, to),
             Header::Link { .. }
             | Header::Unlink { .. }
             | Header::UnlinkAck { .. }
@@ -288,6 +286,10 @@ impl SessionIngress {
             }
         }
         Ok(())
+    }
+
+    fn on_drained(&self, child: u64, parent: u64) {
+        report_drained(&self.node.own_pid(parent), AnyPid::new(Arc::clone(&self.peer), child));
     }
 
     fn on_cancel(&self, call: CallRef) {
@@ -382,9 +384,7 @@ impl SessionIngress {
             }
             Header::Down { watcher, monitor, from, reason } => {
                 self.ended(from, &reason);
-                let target = remote(from);
-                let reason = reason.bounded();
-                (watcher, Signal::Down { monitor, target, reason })
+                (watcher, Signal::Down { monitor, target: remote(from), reason: reason.bounded() })
             }
             Header::Cast { .. }
             | Header::CastNamed { .. }
