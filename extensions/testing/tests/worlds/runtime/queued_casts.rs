@@ -59,7 +59,7 @@ fn casts_for_a_singleton_wait_until_it_starts_or_is_removed() {
                 root.start(&a).await?;
                 pass(secs(1)).await;
 
-                let branch = a.get::<Supervisor>("branch").pid().await?;
+                let branch = a.pid::<Supervisor>(&a.whereis("branch").ok_or("no branch")?);
                 database.is_down.store(true, Relaxed);
                 if case == "restart of the branch" {
                     a.kill(&branch);
@@ -70,7 +70,7 @@ fn casts_for_a_singleton_wait_until_it_starts_or_is_removed() {
 
                 let sender = if is_remote { b } else { a };
                 let letters = sender.dead_letters();
-                let producer = tokio::spawn(produce(sender.names().get("orders")));
+                let producer = world.spawn(produce(sender.names().get("orders")));
                 pass(secs(120)).await;
                 assert!(!producer.is_finished() && letters.is_empty(), "{case} {is_remote}");
 
