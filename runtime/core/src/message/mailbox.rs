@@ -8,6 +8,7 @@
 //! because there are never more of them than the actor has asked for. Exit signals that are sent with `exit` are the
 //! exception, and have their own limit.
 
+mod arrived;
 mod contention;
 mod guards;
 mod item;
@@ -20,6 +21,7 @@ mod waiting;
 use std::sync::OnceLock;
 use std::task::Waker;
 
+pub(crate) use arrived::Arrived;
 use contention::Backoff;
 pub use item::Overflow;
 pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused};
@@ -276,7 +278,9 @@ impl AnyMailbox {
     #[cold]
     fn recheck_room(&self, state: &mut State) -> bool {
         let full_at = self.full_at(state);
-        state.next_check_at = if state.has_full_methods() { 0 } else { full_at };
+        // The short path of a waiting cast must leave the reserved room to the senders that came before it.
+        let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
+        state.next_check_at = if state.has_full_methods() { 0 } else { free_until };
         state.pushed < full_at
     }
 

@@ -6,6 +6,7 @@
 //!
 //! Invariant: a call is answered in the encoding in which it was read, and the caller can tell which that was.
 
+use bytes::Bytes;
 use postcard::Error;
 
 use crate::actor::{Remote, Wire};
@@ -142,32 +143,31 @@ fn find_copy(named: &[u8]) -> Option<Cast<'_>> {
     Some(Cast { key, check: Check(check), payload })
 }
 
-/// Replaces a message that was encoded before the peer's greeting was known with its copy, if the peer lists only the
+/// Rebuilds a message that was encoded before the peer's greeting was known from its copy, if the peer lists only the
 /// copy's key. A node of 0.1.4 does not look for the copy itself.
-pub(crate) fn adapt(envelope: &mut Vec<u8>, schemas: &PeerSchemas) {
+pub(crate) fn adapt(envelope: &[u8], schemas: &PeerSchemas) -> Option<Bytes> {
     let traced = wire::split(envelope).ok().filter(|(header, _)| header.context().is_some());
-    let inner = traced.map_or(envelope.as_slice(), |(_, tail)| tail);
-    let Ok((mut header, payload)) = wire::split(inner) else { return };
+    let inner = traced.map_or(envelope, |(_, tail)| tail);
+    let (mut header, payload) = wire::split(inner).ok()?;
     let (Header::Cast { method, .. }
     | Header::CastNamed { method, .. }
     | Header::RoutedCast { method, .. }
     | Header::Call { method, .. }) = &mut header
     else {
-        return;
+        return None;
     };
     if !matches!(method, MethodRef::Keyed(key) if !schemas.has(*key)) {
-        return;
+        return None;
     }
-    let Some(copy) = find_copy(payload).filter(|copy| schemas.has(copy.key)) else { return };
+    let copy = find_copy(payload).filter(|copy| schemas.has(copy.key))?;
 
     *method = MethodRef::Keyed(copy.key);
     let mut adapted = Vec::new();
     copy.check.put(&mut adapted);
     adapted.extend(envelope.iter().take(envelope.len() - inner.len()));
-    if wire::put(&header, &mut adapted).is_ok() {
-        adapted.extend_from_slice(copy.payload);
-        *envelope = adapted;
-    }
+    wire::put(&header, &mut adapted).ok()?;
+    adapted.extend_from_slice(copy.payload);
+    Some(adapted.into())
 }
 
 /// Decodes the reply to the method with this index, in the encoding that the callee has used.

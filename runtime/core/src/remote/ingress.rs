@@ -165,6 +165,16 @@ impl SessionIngress {
         self.peer.resumed();
     }
 
+    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::OutletError::Busy).
+    #[doc(hidden)]
+    pub fn fill(&self, lane: u8) {
+        self.peer.change_route(|route| route.fill(lane));
+        // A shutdown waits for the queue to shrink.
+        if self.node.is_leaving() {
+            self.node.state_waiters().wake();
+        }
+    }
+
     /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
     /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
     pub fn down(&self, reason: DownReason) {
@@ -219,7 +229,7 @@ impl SessionIngress {
             }
             Header::Call { to, method, call, deadline_ms } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
-                self.on_call(to, cast, call, Duration::from_millis(deadline_ms.into()));
+                self.on_call(to, cast, call, deadline_ms);
             }
             Header::RoutedCast { to, method, back } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
@@ -229,6 +239,8 @@ impl SessionIngress {
                 self.peer.on_returned(&self.node, back, method, tail);
             }
             Header::Flush { call } => self.peer.acknowledge(call),
+            Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
+            Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
@@ -254,9 +266,7 @@ impl SessionIngress {
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
             Header::Stopping { has_actors } => self.node.on_stopping(&self.peer, has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
-            Header::Drained { from, to } => {
-                report_drained(&self.node.own_pid(to), AnyPid::new(Arc::clone(&self.peer), from));
-            }
+            Header::Drained { from, to } => self.on_drained(from, to),
             Header::Link { .. }
             | Header::Unlink { .. }
             | Header::UnlinkAck { .. }
@@ -276,6 +286,10 @@ impl SessionIngress {
             }
         }
         Ok(())
+    }
+
+    fn on_drained(&self, child: u64, parent: u64) {
+        report_drained(&self.node.own_pid(parent), AnyPid::new(Arc::clone(&self.peer), child));
     }
 
     fn on_cancel(&self, call: CallRef) {
@@ -298,10 +312,11 @@ impl SessionIngress {
     }
 
     #[inline]
-    fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, time_left: Duration) {
+    pub(super) fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, deadline_ms: u32) {
         let Some(cell) = self.node.cell(to).filter(|cell| self.node.accepts_calls(cell)) else {
             return self.node.refuse_call(&self.peer, to, call);
         };
+        let time_left = Duration::from_millis(deadline_ms.into());
         let back = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
         let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
         self.peer.on_verdict(&self.node, &*cell, verdict);
@@ -319,6 +334,7 @@ impl SessionIngress {
         }
     }
 
+    #[inline]
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
         let key = self.node.types().method(method);
         key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
@@ -368,9 +384,7 @@ impl SessionIngress {
             }
             Header::Down { watcher, monitor, from, reason } => {
                 self.ended(from, &reason);
-                let target = remote(from);
-                let reason = reason.bounded();
-                (watcher, Signal::Down { monitor, target, reason })
+                (watcher, Signal::Down { monitor, target: remote(from), reason: reason.bounded() })
             }
             Header::Cast { .. }
             | Header::CastNamed { .. }
@@ -381,6 +395,8 @@ impl SessionIngress {
             | Header::SpawnChild(..)
             | Header::ParentExited { .. }
             | Header::AwaitExit { .. }
+            | Header::AwaitStart { .. }
+            | Header::ChildRemoved { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }
@@ -416,7 +432,8 @@ impl SessionIngress {
     }
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
-    fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
+    #[inline]
+    pub(super) fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
         let Some(slot) = self.peer.take_slot(call) else {
             // The caller has given up. The late reply may have opened a stream, which must not wait for a reader.
             if answer.is_ok() {

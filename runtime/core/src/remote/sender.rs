@@ -8,6 +8,7 @@
 //! | any other task | its identity, hashed |
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
+//! | the items of a stream | its number, hashed |
 //! | mailboxes that pause and resume their senders | one shared key |
 //! | closed mailboxes that return casts | one shared key |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
@@ -44,14 +45,17 @@ thread_local! {
     /// Whether [`AFTER_POLL`] has entries. Unlike that, it has no destructor, and so is cheap to read.
     static HAS_DEFERRED: Cell<bool> = const { Cell::new(false) };
     static AFTER_POLL: RefCell<Vec<Deferred>> = const { RefCell::new(Vec::new()) };
+    /// Whether [`NUMBERS`] is set. Unlike that, it has no destructor, and so is cheap to read.
+    static HAS_NUMBERS: Cell<bool> = const { Cell::new(false) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
 
-/// Hashed before the id of a task or a thread, because both kinds of id start at 1. These are numbers because hashing a
+/// Hashed before the id of a task, a thread or a stream, because all kinds of id start at 1. These are numbers because hashing a
 /// string would measurably slow down small messages.
 const TASKS: u64 = 1;
 const THREADS: u64 = 2;
+const STREAMS: u64 = 3;
 
 /// Set in keys that are not the serial of an actor. Serials never get this high.
 const NO_ACTOR: u64 = 1 << 63;
@@ -77,6 +81,7 @@ impl LaneKey {
     }
 
     /// The key of the current sender: the actor, task or thread that calls this.
+    #[inline]
     pub(crate) fn of_sender() -> Self {
         match ACTOR.get() {
             0 => Self::of_task_or_thread(),
@@ -87,6 +92,11 @@ impl LaneKey {
     /// The key of the service with this name, whichever task sends on its behalf.
     pub(crate) fn of_service(name: &str) -> Self {
         Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
+    }
+
+    /// The key for the items of a stream. With their actor's key, they would hold up its replies while they wait.
+    pub(crate) fn of_stream(stream: CallRef) -> Self {
+        Self::hashed(STREAMS, stream.0)
     }
 
     /// Returns the key for this sender's answer to a call. The answer uses the service lane if the call did.
@@ -122,7 +132,9 @@ impl LaneKey {
 
     fn of_task_or_thread() -> Self {
         let task = task::try_id();
-        if let Some(number) = NumberedSenders::number_of(task) {
+        if HAS_NUMBERS.get()
+            && let Some(number) = NumberedSenders::number_of(task)
+        {
             return Self::hashed(TASKS, number);
         }
         match task {
@@ -150,6 +162,7 @@ impl NumberedSenders {
     #[must_use]
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
+        HAS_NUMBERS.set(true);
         crate::node::timings::restart_draws();
         crate::life::turn::restart();
         Self(PhantomData)
@@ -170,6 +183,7 @@ impl NumberedSenders {
 impl Drop for NumberedSenders {
     fn drop(&mut self) {
         NUMBERS.set(None);
+        HAS_NUMBERS.set(false);
     }
 }
 
