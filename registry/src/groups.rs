@@ -16,11 +16,9 @@ use std::sync::{Arc, OnceLock};
 use dashmap::DashMap;
 use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::check_of;
+use starlings_runtime::service::{Broadcast, Problem};
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
-    encode_cast,
 };
 use tokio::task::coop::consume_budget;
 
@@ -119,8 +117,14 @@ impl Scoped<State> for GroupsEffects {
 impl Effects<State> for GroupsEffects {
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
-            Event::Opened(group, members) => drop(self.table.insert(group, members)),
-            Event::Closed(group) => drop(self.table.remove(&group)),
+            Event::Opened(group, members) => {
+                self.table.insert(group.clone(), members);
+                self.wake_routers(node, &group);
+            }
+            Event::Closed(group) => {
+                self.table.remove(&group);
+                self.wake_routers(node, &group);
+            }
             Event::Changed { group, pid, change, monitors } => {
                 for monitor in monitors {
                     let event =
@@ -153,6 +157,13 @@ impl Effects<State> for GroupsEffects {
 }
 
 impl GroupsEffects {
+    /// Casts for a singleton expire only while its group of supervisors is empty.
+    fn wake_routers(&self, node: &Node, group: &Key) {
+        if self.scope == crate::STANDBYS_SCOPE {
+            node.note_supervisors_changed(group.as_str());
+        }
+    }
+
     fn perform(&self, node: &Node, state: &mut State, outbox: Outbox) {
         for output in outbox {
             if let Output::Event(event) = output {
@@ -371,12 +382,12 @@ impl Groups {
         message: &A::Message,
     ) -> Result<usize, CastError> {
         let key = Key::new(group).map_err(|error| CastError::BadMessage(error.to_string()))?;
-        let (method, payload) = encode_cast::<A>(message)?;
+        let Broadcast { key: method, check, payload } = Broadcast::of::<A>(self.0.node(), message)?;
         let cast = fanout::Cast {
             scope: &self.0.effects().scope,
             group: &key,
             method,
-            check: check_of::<A>(message),
+            check,
             payload: &payload,
         };
         let members = self.snapshot(group);

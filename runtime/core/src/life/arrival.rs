@@ -6,16 +6,15 @@ use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::message::erased::{self, ActorType, AnyMessage};
-use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
-use crate::message::queue::Queue;
+use crate::message::mailbox::{Arrival, Arrived, Item, Overflow, Verdict};
 use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
 use crate::node::problems::Loss;
 use crate::remote::decoding::{self, Source};
-use crate::remote::fingerprint::Checks;
+use crate::remote::evolving::Resolved;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
-use crate::remote::wire::{Check, MethodKey};
+use crate::remote::wire::{Check, Encoding, MethodKey};
 use crate::routing::dead_letters::DeadLetterReason;
 
 /// An encoded message: its method and its arguments.
@@ -44,14 +43,13 @@ type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcar
 
 impl<A: Actor> ActorCell<A> {
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
-        let mut messages = Queue::with_capacity(delivery.casts.len());
+        let mut messages = Arrived::with_capacity(delivery.casts.len());
         let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
-            messages
-                .push_back(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
             Ok(())
         });
         let Some(key) = delivery.paused else {
-            if let Some(item) = messages.pop_front()
+            if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
                 && let Err(refused) = self.offer(message, bytes)
             {
@@ -59,8 +57,13 @@ impl<A: Actor> ActorCell<A> {
             }
             return Verdict::Go;
         };
-        let arrival =
-            Arrival { peer: delivery.source.from, key, bytes, actor: ActorType::of::<A>() };
+        let arrival = Arrival {
+            peer: delivery.source.from,
+            key,
+            bytes,
+            casts: delivery.casts,
+            actor: ActorType::of::<A>(),
+        };
         let verdict = self.mailbox.push_arrived(&mut messages, &arrival);
         delivery.refuse_unaccepted(messages.len());
         verdict
@@ -204,21 +207,26 @@ pub(crate) fn decode_cast(
 #[inline]
 fn decode(
     actor: &ActorType,
-    Cast { key, check, payload }: Cast<'_>,
+    cast: Cast<'_>,
     back: Option<RemoteReply>,
     keep: Decode<'_>,
 ) -> Result<(), CallError> {
-    let remote = (actor.remote)().ok_or(CallError::NoProc)?;
-    let method = (remote.methods)().iter().position(|method| method.key == key);
-    let agrees = |method: &usize| {
-        check.0.is_empty() || check.agrees_with(Checks::method((remote.checks)(), *method))
-    };
-    let Some(method) = method.filter(agrees) else {
+    let Some(remote) = (actor.remote)() else { return Err(CallError::NoProc) };
+    let Some(Resolved { mut index, encoding, arguments }) = remote.resolve(cast) else {
         return Err(CallError::BadMessage(format!(
             "{} has no method with this name and signature on the receiving node",
             remote.type_name
         )));
     };
-    decoding::decode_value(|| keep(method, payload, ReplyTo(back)))
+
+    if encoding == Encoding::Positional {
+        index += (remote.methods)().len();
+    }
+    if encoding != Encoding::Declared
+        && let Some(back) = &back
+    {
+        back.0.set_encoding(encoding);
+    }
+    decoding::decode_value(|| keep(index, arguments, ReplyTo(back)))
         .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
 }

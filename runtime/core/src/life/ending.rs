@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use crate::error::SpawnError;
 use crate::life::cell::AnyCell;
 use crate::life::core::StartWait;
+use crate::life::deadlocks;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReceiver, SpawnReply};
 use crate::node::Node;
@@ -98,11 +99,13 @@ impl ExitReporter {
     /// failed.
     pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
         if self.spawn_reply.take_if(|it| it.needs_no_answer()).is_some() {
+            self.cell.core().note_started();
             return Ok(());
         }
         for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
             self.node.join(group, self.cell.core().pid())?;
         }
+        self.cell.core().note_started();
         if let Some(spawn_reply) = self.spawn_reply.take() {
             spawn_reply.succeed(&self.node, &*self.cell);
         }
@@ -112,6 +115,7 @@ impl ExitReporter {
     /// Reports that the start has failed. The spawner is answered once the actor is completely torn down. Returns the
     /// channel for that answer, if the spawner did not have one yet.
     pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
+        let error = deadlocks::explain(&*self.cell, error);
         let later = self.defer();
         if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
             self.cell.reject_queued();

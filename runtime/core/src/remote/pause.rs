@@ -4,7 +4,7 @@
 //!   sender's node                                receiver's node
 //!   cast, cast, …            ──────────────▶     mailbox is full: accepts the cast, and
 //!   Overloaded from now on   ◀── Pause ─────     tells each node that still sends, once
-//!   cast_wait continues      ◀── Resume ────     mailbox is half empty
+//!   cast_wait continues      ◀── Resume ────     mailbox has made room for what that node sent
 //! ```
 //!
 //! Messages that are in flight when the mailbox fills up are still accepted, so nothing is lost between two actors. The
@@ -91,14 +91,19 @@ impl Pauses {
     }
 
     /// Whether the receiver is paused, either entirely or for this method.
+    #[inline]
     pub(crate) fn is_paused(&self, key: ReceiverKey, method: MethodKey) -> bool {
-        self.any.load(Ordering::Acquire) && {
-            let keys = self.keys.lock();
-            keys.contains(&key) || keys.contains(&key.of_method(method))
-        }
+        self.has_any() && self.contains(key, method)
+    }
+
+    #[cold]
+    fn contains(&self, key: ReceiverKey, method: MethodKey) -> bool {
+        let keys = self.keys.lock();
+        keys.contains(&key) || keys.contains(&key.of_method(method))
     }
 
     /// Whether any receiver is paused.
+    #[inline]
     pub(crate) fn has_any(&self) -> bool {
         self.any.load(Ordering::Acquire)
     }
