@@ -13,6 +13,8 @@ use crate::fixture::node;
 /// When each piece of work began.
 type Work = Arc<Mutex<Vec<Instant>>>;
 
+type Players = Arc<[Pid<Player>]>;
+
 struct Player(Work);
 
 #[actor(crate = starlings_runtime)]
@@ -22,21 +24,21 @@ impl Player {
     }
 
     #[cast]
-    fn pass(&self, ring: Arc<[Pid<Player>]>, at: usize) {
+    fn pass(&self, ring: Players, at: usize) {
         self.work();
         let next = (at + 1) % ring.len();
         let _ = ring[next].pass(Arc::clone(&ring), next);
     }
 
     #[cast]
-    async fn keep_asking(&self, chain: Arc<[Pid<Player>]>) {
+    async fn keep_asking(&self, chain: Players) {
         while chain[1].ask(Arc::clone(&chain), 1).await.is_ok() {
             self.work();
         }
     }
 
     #[call]
-    async fn ask(&self, chain: Arc<[Pid<Player>]>, at: usize) {
+    async fn ask(&self, chain: Players, at: usize) {
         if let Some(next) = chain.get(at + 1) {
             let _ = next.ask(Arc::clone(&chain), at + 1).await;
             self.work();
@@ -54,7 +56,7 @@ impl Player {
 async fn delay_of_timers(len: usize, uses_calls: bool) -> usize {
     let (node, work) = (node("a@h"), Work::default());
     for _ in 0..2 {
-        let players: Arc<[_]> =
+        let players: Players =
             (0..len).map(|_| node.spawn::<Player>(Arc::clone(&work)).start()).collect();
         let first = players[0].clone();
         let sent = if uses_calls { first.keep_asking(players) } else { first.pass(players, 0) };
