@@ -19,11 +19,13 @@ mod iter;
 mod map;
 mod serialization;
 mod set;
+mod small;
 
 pub use chunks::OrdMap;
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
 pub use iter::{IntoIter, IntoKeys, IntoValues, Iter, IterMut, KeyRange, Keys, Range, Values};
 pub use set::OrdSet;
+pub(crate) use small::SmallMap;
 
 #[cfg(test)]
 mod tests;

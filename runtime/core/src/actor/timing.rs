@@ -18,7 +18,7 @@ use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
-use crate::ordered::OrdMap;
+use crate::ordered::SmallMap;
 use crate::panics::discard;
 
 /// The shortest period of a periodic timer. A shorter period is rounded up to this value.
@@ -56,7 +56,7 @@ impl fmt::Debug for Timeout {
 pub(crate) struct ActorTimers {
     node: Node,
     cell: Arc<dyn AnyCell>,
-    set: Mutex<OrdMap<TimerRef, Timer>>,
+    set: Mutex<SmallMap<TimerRef, Timer>>,
 }
 
 struct Timer {
@@ -113,8 +113,8 @@ impl ActorTimers {
 
     pub(crate) fn cancel_all(&self) {
         // Drop the events outside of the lock: they are application values, and may hold a `Timeout` of these timers.
-        let set = std::mem::take(&mut *self.set.lock());
-        for timer in set.into_values() {
+        let mut set = std::mem::take(&mut *self.set.lock());
+        while let Some((_, timer)) = set.pop_last() {
             self.cancel_entry(timer);
         }
     }

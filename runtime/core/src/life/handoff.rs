@@ -407,7 +407,7 @@ impl Handoff {
         if !matches!(phase, Phase::Waiting { .. } | Phase::Refused(_)) {
             backlog.iter_mut().for_each(Encoded::mark_from_started);
         }
-        let (first, history) = match phase {
+        let (mut all, history) = match phase {
             Phase::Initializing { read, .. } => (read, CrashHistory::default()),
             Phase::Running(_) => (Vec::from_iter(left), CrashHistory::default()),
             Phase::Exiting(_, exit) => (Vec::from_iter(left), exit.history),
@@ -416,7 +416,10 @@ impl Handoff {
         if let Some(chunk) = backlog.front_mut() {
             chunk.set_crash_history(history);
         }
-        first.into_iter().chain(values).chain(backlog).collect()
+        if !values.is_empty() || !backlog.is_empty() {
+            all.extend(values.into_iter().chain(backlog));
+        }
+        all
     }
 }
 

@@ -117,7 +117,8 @@ impl Timers {
     /// Converts a time to a tick of one millisecond, rounding up so that a timer never fires early.
     fn tick(&self, at: Instant) -> u64 {
         let after = at.saturating_duration_since(self.shared.epoch);
-        u64::try_from(after.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+        let rest_ms = after.subsec_nanos().div_ceil(1_000_000);
+        after.as_secs().saturating_mul(1000).saturating_add(rest_ms.into())
     }
 
     fn set_tick(&self, tick: u64, ring: TimerAction) -> TimerKey {

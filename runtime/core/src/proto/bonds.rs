@@ -22,7 +22,7 @@ pub(crate) use loss::LostMonitors;
 use crate::actor::info::{Down, Exit, MonitorRef};
 use crate::bond::signal::Signal;
 use crate::identity::NodeInstance;
-use crate::ordered::{Entry, OrdMap, OrdSet};
+use crate::ordered::{Entry, OrdMap, OrdSet, SmallMap};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{BOND, Permit};
@@ -37,7 +37,7 @@ pub(crate) struct Bonds {
     links: OrdMap<AnyPid, Link>,
     /// The monitors on this actor. The key includes the watcher's pid, because a ref is unique only on the watcher's
     /// node.
-    watchers: OrdMap<(AnyPid, MonitorRef), Permit<BOND>>,
+    watchers: SmallMap<(AnyPid, MonitorRef), Permit<BOND>>,
     /// The monitors that this actor has on others.
     monitors: OrdMap<MonitorRef, MonitorEntry>,
     /// How many session losses this actor has seen. The count identifies each loss.
@@ -335,24 +335,32 @@ impl Bonds {
     /// Clears the tables of an actor that has exited. Returns the actors to notify.
     pub(crate) fn take_all(&mut self) -> ExitNotifications {
         self.exits = PendingExits::default();
-        let links = std::mem::take(&mut self.links);
-        let watchers = std::mem::take(&mut self.watchers);
-        let monitors = std::mem::take(&mut self.monitors);
-        ExitNotifications {
-            links: links
-                .into_iter()
-                // An actor that has requested the link again may not have received the unlink.
-                .filter(|(_, link)| link.state == LinkState::Active || link.is_requested_by_other)
-                .map(|(pid, _)| pid)
-                .collect(),
-            watchers: watchers.into_keys().collect(),
-            monitors: monitors
-                .into_iter()
-                .filter(|(_, entry)| entry.state == MonitorState::Active)
-                .map(|(monitor, entry)| (monitor, entry.target))
-                .collect(),
-            bonded: std::mem::take(&mut self.bonded).into_values().collect(),
+
+        // Most of the tables are empty, and for those a loop is much cheaper than an iterator that owns the table.
+        let mut all = ExitNotifications::default();
+        while let Some((pid, link)) = self.links.pop_last() {
+            // An actor that has requested the link again may not have received the unlink.
+            if link.state == LinkState::Active || link.is_requested_by_other {
+                all.links.push(pid);
+            }
         }
+        while let Some((watcher, _)) = self.watchers.pop_last() {
+            all.watchers.push(watcher);
+        }
+        while let Some((monitor, entry)) = self.monitors.pop_last() {
+            if entry.state == MonitorState::Active {
+                all.monitors.push((monitor, entry.target));
+            }
+        }
+        while let Some((_, pid)) = self.bonded.pop_last() {
+            all.bonded.push(pid);
+        }
+
+        all.links.reverse();
+        all.watchers.reverse();
+        all.monitors.reverse();
+        all.bonded.reverse();
+        all
     }
 
     /// Whether there is neither a link with `other`, nor an unhandled exit from an earlier link with it.

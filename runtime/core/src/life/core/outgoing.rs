@@ -107,6 +107,11 @@ impl Core {
     /// Monitors an actor. Signals to the target are sent on `lane`.
     pub(crate) fn monitor(&self, node: &Node, lane: LaneKey, target: &AnyPid) -> MonitorRef {
         let monitor = node.next_monitor();
+        if target.is_local() {
+            self.monitor_local(node, lane, target, monitor);
+            return monitor;
+        }
+
         let signal = Signal::Monitor { watcher: self.pid.clone(), monitor };
         let _ = self.with_bonds(|bonds| {
             bonds.monitor(monitor, target.clone());
@@ -115,6 +120,18 @@ impl Core {
         node.bond(&self.pid, target);
         self.send_bond(node, lane, target, signal, target.home().epoch());
         monitor
+    }
+
+    /// Writes both halves of a local monitor directly. It needs no epoch and no permit, because no session is involved.
+    fn monitor_local(&self, node: &Node, lane: LaneKey, target: &AnyPid, monitor: MonitorRef) {
+        // This half comes first, because the `Down` may arrive as soon as the other half exists.
+        let _ = self.with_bonds(|bonds| bonds.monitor(monitor, target.clone()));
+
+        let watch = |bonds: &mut Bonds| bonds.add_watcher(self.pid.clone(), monitor);
+        if node.cell(target.serial()).is_none_or(|cell| cell.core().with_bonds(watch).is_err()) {
+            // The target has exited. The signal is answered with `NoProc` once the target is torn down.
+            node.signal_by(lane, target, Signal::Monitor { watcher: self.pid.clone(), monitor });
+        }
     }
 
     /// Sends a signal about a bond. For a remote actor, also records the connection epoch in which the signal was sent,

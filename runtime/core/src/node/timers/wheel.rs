@@ -2,16 +2,21 @@
 
 use slab::Slab;
 
-use crate::ordered::OrdMap;
+use crate::ordered::{Entry, OrdMap};
+
+/// A tick with room for more timers than this is freed as soon as it is empty.
+const SPARE_SLOTS_MAX: usize = 64;
 
 /// Timers grouped by the tick at which they are due. The cost of setting or cancelling one does not depend on how many
 /// share its tick.
 ///
 /// The key of a cancelled timer must not be used again, because another timer may reuse the slot until the tick has
-/// passed. After that, no timer ever gets the same key. Ticks without timers are removed.
+/// passed. After that, no timer ever gets the same key. Ticks without timers are removed, except for `spare`.
 #[derive(Debug)]
 pub(super) struct Wheel<T> {
     ticks: OrdMap<u64, Slab<T>>,
+    /// The tick that was emptied last. It is kept, because a cancelled timeout is often set again for the same tick.
+    spare: Option<u64>,
     /// Every tick up to this one has been taken.
     passed: u64,
     /// The tick that the timer task sleeps until, or `None` if no timer is pending.
@@ -28,7 +33,7 @@ pub(crate) struct TimerKey {
 
 impl<T> Default for Wheel<T> {
     fn default() -> Self {
-        Self { ticks: OrdMap::new(), passed: 0, awaited: None, len: 0 }
+        Self { ticks: OrdMap::new(), spare: None, passed: 0, awaited: None, len: 0 }
     }
 }
 
@@ -49,11 +54,28 @@ impl<T> Wheel<T> {
     pub(super) fn cancel(&mut self, key: TimerKey) -> Option<T> {
         let timers = self.ticks.get_mut(&key.tick)?;
         let timer = timers.try_remove(key.slot)?;
-        if timers.is_empty() {
-            self.ticks.remove(&key.tick);
-        }
         self.len -= 1;
+
+        if timers.is_empty() && timers.capacity() > SPARE_SLOTS_MAX {
+            self.ticks.remove(&key.tick);
+        } else if timers.is_empty() {
+            // Timers fire in the order of their slots, so those must be handed out from the start again.
+            timers.clear();
+            if self.spare != Some(key.tick) {
+                self.remove_spare();
+                self.spare = Some(key.tick);
+            }
+        }
         Some(timer)
+    }
+
+    fn remove_spare(&mut self) {
+        if let Some(tick) = self.spare.take()
+            && let Entry::Occupied(timers) = self.ticks.entry(tick)
+            && timers.get().is_empty()
+        {
+            timers.remove();
+        }
     }
 
     /// Cancels and returns all timers that match a predicate.
@@ -86,6 +108,7 @@ impl<T> Wheel<T> {
 
     /// Returns the next tick to sleep until, if any. The timer task calls this just before it sleeps.
     pub(super) fn next(&mut self) -> Option<u64> {
+        self.remove_spare();
         self.awaited = self.ticks.keys().next().copied();
         self.awaited
     }
@@ -110,6 +133,22 @@ mod tests {
         assert_eq!((wheel.next(), wheel.len()), (Some(7), 1));
         assert_eq!(wheel.take_due(9), ["seven"]);
         assert_eq!((wheel.next(), wheel.len()), (None, 0));
+    }
+
+    #[test]
+    fn only_one_emptied_tick_is_kept_and_its_new_timers_come_in_order() {
+        let mut wheel = Wheel::default();
+        for tick in 1..=5 {
+            for (key, _) in [wheel.set(tick, "cancelled"), wheel.set(tick, "cancelled")] {
+                wheel.cancel(key);
+            }
+        }
+        assert_eq!(wheel.ticks.len(), 1);
+
+        wheel.set(5, "first");
+        wheel.set(5, "second");
+        assert_eq!(wheel.next(), Some(5));
+        assert_eq!(wheel.take_due(5), ["first", "second"]);
     }
 
     #[test]

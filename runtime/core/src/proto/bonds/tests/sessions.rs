@@ -325,7 +325,7 @@ impl World {
             let stands = bonds.monitors.contains_key(monitor);
             assert_eq!(ends + u32::from(stands), 1, "{monitor:?}");
             let watchers = &self.actors[index(target)].bonds.watchers;
-            assert_eq!(stands, watchers.contains_key(&(pid.clone(), *monitor)), "{monitor:?}");
+            assert_eq!(stands, watchers.get(&(pid.clone(), *monitor)).is_some(), "{monitor:?}");
         }
     }
 }
