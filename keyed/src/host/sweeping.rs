@@ -36,6 +36,7 @@ impl Sweep {
 impl Host {
     pub(super) fn sweep(&mut self, &Sweep(step): &Sweep, cx: &Cx<Self>) {
         for shard in (step..self.rules.shape.slots).step_by(STEPS.into()) {
+            self.table.shrink(shard);
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
                 self.refresh_kept_of(shard, cx);
@@ -61,6 +62,8 @@ impl Host {
                 idle_keys.push(Arc::clone(key));
             }
         }
+        idle_keys.sort_unstable();
+
         // Their leases have expired, so no sender needs to be told.
         for key in &idle_keys {
             _ = self.passivate_key(shard, key, cx);

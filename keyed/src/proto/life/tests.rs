@@ -146,7 +146,11 @@ impl Model {
             Step::Succeed => {
                 if let Some(id) = self.newest(|actor| actor == Actor::Initializing) {
                     self.actors.insert(id, Actor::Running);
+                    let mut short = self.key.clone();
+                    let is_short = short.try_mark_started(id, self.now);
+                    assert!(is_short || short == self.key);
                     self.report(Event::Started { id, at: self.now });
+                    assert!(!is_short || short == self.key, "the host's short path differs");
                 }
             }
             Step::Fail => {
@@ -197,7 +201,12 @@ impl Model {
     fn request(&mut self, need: Need) {
         let caller = self.unanswered.last().map_or(0, |last| last + 1);
         self.unanswered.push(caller);
+        let is_short = self.key.is_vacant() && self.is_window_free && need == Need::Mailbox;
         self.report(Event::Requested(Request { caller, need }));
+        if is_short {
+            let instance = Instance { failures: 0, ..self.key.current().unwrap().clone() };
+            assert!(self.key == Key::starting(instance), "the host's short path differs");
+        }
         assert!(need == Need::Started || !self.unanswered.contains(&caller), "a cast has to wait");
     }
 
