@@ -1,0 +1,81 @@
+//! Operations of supervisors, process groups and caches, on one node.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use tokio::sync::mpsc::{Sender, channel};
+
+use crate::actors::{Counter, CounterMessage, CounterMethods as _};
+use crate::{Outcome, count, count_once, node};
+
+/// Reports each of its instances.
+struct Child;
+
+#[actor]
+impl Child {
+    fn init(started: Sender<Pid<Self>>, cx: &mut Cx<Self>) -> Result<Self> {
+        started.try_send(cx.pid())?;
+        Ok(Self)
+    }
+}
+
+/// A child is killed, and its supervisor restarts it.
+pub(crate) async fn restart() -> Outcome {
+    const REPEATS: u64 = 400;
+    let node = node().await?;
+    let (started, mut instances) = channel(1);
+    let supervisor = Supervisor::one_for_one().intensity(1000, Duration::from_secs(5));
+    supervisor
+        .child(spec::<Child>(started))
+        .start(&node)
+        .await?;
+
+    count_once(REPEATS, async {
+        for _ in 0..REPEATS {
+            node.kill(
+                &instances
+                    .recv()
+                    .await
+                    .ok_or("the supervisor has given up")?,
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// A cast to a process group wakes its 100 members. The counts are for one member.
+pub(crate) async fn group_cast() -> Outcome {
+    const MEMBERS_LEN: u64 = 100;
+    let node = &node().await?;
+    for _ in 0..MEMBERS_LEN {
+        node.groups()
+            .join("counters", &node.spawn::<Counter>(()).await?)?;
+    }
+
+    let outsider = &node.spawn::<Counter>(()).await?;
+    count(8000, |repeats| async move {
+        for _ in 0..repeats / MEMBERS_LEN {
+            node.groups()
+                .cast_all::<Counter>("counters", &CounterMessage::Increment {})?;
+            // Tasks run in order, so this waits for the members.
+            outsider.total().await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// 64 bytes are written to a new key.
+pub(crate) async fn cache_write() -> Outcome {
+    const REPEATS: u64 = 4000;
+    let node = node().await?;
+    let cache = node.open_cache("prices").await?;
+    count_once(REPEATS, async {
+        for key in 0..REPEATS {
+            cache.put_bytes(&key.to_be_bytes(), &[1; 64], None)?;
+        }
+        Ok(())
+    })
+    .await
+}
