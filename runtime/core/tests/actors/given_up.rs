@@ -77,8 +77,10 @@ async fn a_call_whose_session_is_lost_is_not_begun() {
 async fn the_time_that_a_call_has_waited_for_a_session_counts() {
     let ([a, b], [remote, _], bridge) = busy().await;
     bridge.freeze(&a);
-    assert_eq!(remote.sell().await, Err(CallError::Timeout));
+    let call = remote.sell().timeout(5 * SECOND / 2).send();
+    sleep(2 * SECOND).await;
     bridge.thaw(&a);
+    assert_eq!(call.await, Err(CallError::Timeout));
     eventually("it has come", async || b.counters().read().given_up == 1).await;
     assert_eq!(remote.sell().await, Ok(1));
 }

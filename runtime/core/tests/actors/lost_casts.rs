@@ -53,6 +53,8 @@ async fn buffered_casts_are_counted_however_their_session_ends() {
         |bridge, a| {
             bridge.refuse_above(a, 0);
             bridge.thaw(a);
+            assert!(bridge.closed_by(a).is_some());
+            bridge.cut();
         },
     ];
     for end in ends {

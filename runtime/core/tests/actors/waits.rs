@@ -244,6 +244,7 @@ async fn a_call_is_no_wait_after_its_answer_or_in_another_task() {
     let node = node("a@h");
     let [caller, callee] = [runner(&node).await, runner(&node).await];
     callee.run(job(async { sleep(2 * SOON).await })).unwrap();
+    sleep(Duration::from_millis(1)).await;
     let to = callee.clone();
     let calling = async move {
         let mut passed = to.later().timeout(HOUR).into_future();

@@ -80,7 +80,7 @@ fn a_burst_of_requests_waits_and_later_casts_and_signals_stay_behind_it() {
             shelf.put(2 * number + 1, load(0)).unwrap();
         }
         let stored = shelf.stored().send();
-        a.drain(&shelf);
+        a.drain(&shelf, 10 * SECOND).await;
         assert_eq!(stored.await, Ok((0..120).collect()));
     });
 }
