@@ -1,15 +1,17 @@
 // A monotonic clock that `run` preloads, so that counts do not depend on the speed of valgrind or of the machine.
 //
-// It advances by one step for each exact reading, and while the main thread has nothing to do. Turns, sweeps and
+// It advances by one step for each exact reading, and when no event loop has anything to do. Turns, sweeps and
 // heartbeats therefore come about as often for each operation as they do at full speed.
 
 #define _GNU_SOURCE
+#include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { STEP_NS = 500, MILLISECOND_NS = 1000000, SECOND_NS = 1000000000 };
+enum { LOOPS_MAX = 64, POLL_MS = 4 };
+enum { STEP_NS = 500, IDLE_STEP_NS = 10000000, MILLISECOND_NS = 1000000, SECOND_NS = 1000000000 };
 
 // It starts ahead of the kernel's clock, so that a deadline which is passed to the kernel has not expired.
 static _Atomic unsigned long long now_ns = 1000000000ULL * SECOND_NS;
@@ -25,15 +27,45 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     return 0;
 }
 
+// For each thread with an event loop, the time at which it last found nothing to do. It is 0 after the thread's exit.
+static _Atomic unsigned long long idle_at_ns[LOOPS_MAX];
+static _Atomic int loops_len;
+static pthread_key_t own_entry;
+
+static void on_thread_exit(void *entry) {
+    *(_Atomic unsigned long long *)entry = 0;
+}
+
+__attribute__((constructor)) static void start(void) {
+    pthread_key_create(&own_entry, on_thread_exit);
+}
+
+static void advance_if_all_idle(unsigned long long now) {
+    for (int loop = 0; loop < loops_len; loop++) {
+        if (idle_at_ns[loop] != 0 && idle_at_ns[loop] != now) {
+            return;
+        }
+    }
+    now_ns += IDLE_STEP_NS;
+}
+
 int epoll_wait(int epoll, struct epoll_event *events, int events_max, int timeout_ms) {
+    _Atomic unsigned long long *idle_at = pthread_getspecific(own_entry);
+    if (!idle_at) {
+        idle_at = &idle_at_ns[loops_len++];
+        pthread_setspecific(own_entry, (void *)idle_at);
+    }
+
     unsigned long long deadline_ns = timeout_ms < 0 ? -1ULL : now_ns + 1ULL * timeout_ms * MILLISECOND_NS;
     for (;;) {
-        int count = epoll_pwait(epoll, events, events_max, timeout_ms != 0, 0);
+        unsigned long long before = now_ns;
+        int count = epoll_pwait(epoll, events, events_max, timeout_ms == 0 ? 0 : POLL_MS, 0);
         if (count != 0 || now_ns >= deadline_ns) {
+            // The other loops must look again, since this one may send them something.
+            *idle_at = now_ns++;
             return count;
         }
-        if (gettid() == getpid()) {
-            now_ns += MILLISECOND_NS;
-        }
+        *idle_at = before;
+        advance_if_all_idle(now_ns);
     }
 }

@@ -60,7 +60,9 @@ pub(crate) async fn handoff() -> Outcome {
 }
 
 async fn declare(node: &Node) -> Outcome {
-    let visits = Keyed::<Visits>::by(drop).shards(SHARDS_LEN).into_child(KIND);
+    let visits = Keyed::<Visits>::by(drop)
+        .shards(SHARDS_LEN)
+        .into_child(KIND);
     Supervisor::one_for_one().child(visits).start(node).await?;
     Ok(())
 }

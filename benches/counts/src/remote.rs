@@ -56,9 +56,11 @@ pub(crate) async fn spawn() -> Outcome {
 }
 
 /// Two new nodes connect, and their services exchange their state.
+///
+/// Several threads take part, so the count varies by almost a twentieth. Save a high one.
 pub(crate) async fn handshake() -> Outcome {
     const REPEATS: u64 = 4;
-    // valgrind is slow when it first meets code, and the clock would advance meanwhile.
+    // The first connection of a process also initializes what all later ones share.
     for node in connected_nodes().await? {
         node.shutdown().await;
     }
