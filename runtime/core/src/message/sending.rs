@@ -63,8 +63,9 @@ impl<A: Actor> Pid<A> {
     ///
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
-    pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        self.locality().cast_wait(message).await
+    #[inline]
+    pub fn cast_wait(&self, message: A::Message) -> impl Future<Output = Result<(), CastError>> {
+        self.locality().cast_wait(message)
     }
 
     /// Builds a call by hand, for actors written without the macro. `make` receives the reply handle, and returns the
