@@ -108,8 +108,7 @@ pub(super) fn compare(
     }
     if let Some(positional) = positional.filter(|_| !old.kind.ends_with(" by name")) {
         let mut changes = compare(Some(old), &without_evolve(new, positional), None);
-        let text =
-            "has gained `evolve = true`; change its types only once all nodes have that option";
+        let text = "has gained `evolve = true`; deploy that once no node runs Starlings 0.1.4, and change its types in a later release";
         changes.push(change(Verdict::Compatible, "", text));
         return changes;
     }
