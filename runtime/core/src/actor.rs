@@ -70,8 +70,9 @@ pub trait Actor: Sized + Send + 'static {
     /// On its own thread, an actor may block in any way, in `init`, its handlers, `terminate` and `Drop`. That includes
     /// [`Call::wait`](crate::Call::wait), tokio's `blocking_send`, and a client that runs a tokio runtime of its own.
     ///
-    /// A kill takes effect between messages, or when the actor awaits a future that is not ready. The thread has no
-    /// cooperative budget, so a long loop that should be killable must await `tokio::task::yield_now`.
+    /// A kill takes effect between messages, at a waiting cast, when the actor sends an item of a stream, or when
+    /// it awaits a future that is not ready. A long loop with none of these must await `tokio::task::yield_now` to be
+    /// killable, because the thread has no cooperative budget.
     const ON_THREAD: bool = false;
 
     /// Whether the actor runs on the node's service thread, and its messages and replies use the service lane. Such an

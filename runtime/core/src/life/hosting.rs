@@ -1,5 +1,6 @@
 //! Runs an actor as a task in tokio's pool, or on a thread of its own. Either can be killed at its next await point.
 
+use std::cell::OnceCell;
 use std::io;
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
@@ -10,6 +11,11 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::platform::Platform;
 use crate::remote::carrier::BoxFuture;
+
+thread_local! {
+    /// Set on an actor's own thread.
+    static PARKER: OnceCell<Arc<Parker>> = const { OnceCell::new() };
+}
 
 /// Kills a hosted future at its next await point, by dropping it.
 #[derive(Debug)]
@@ -105,6 +111,7 @@ pub(crate) fn host_on_thread(
         let _entered = runtime.enter();
         let mut actor_task = actor_task;
         let waker = Waker::from(Arc::clone(&parker));
+        PARKER.with(|own| _ = own.set(Arc::clone(&parker)));
         while parker.park() == ThreadState::Woken {
             if actor_task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
                 break;
@@ -114,4 +121,17 @@ pub(crate) fn host_on_thread(
 
     std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
     Ok(switch)
+}
+
+/// Lets a kill take effect on an actor's own thread, which has no cooperative budget. Operations that a handler may await
+/// in a loop without ever having to wait begin with this.
+#[inline]
+pub(crate) async fn yield_if_killed() {
+    let is_killed = |own: &OnceCell<Arc<Parker>>| {
+        own.get().is_some_and(|parker| *parker.state.lock() == ThreadState::Killed)
+    };
+    // The thread may be exiting.
+    if PARKER.try_with(is_killed) == Ok(true) {
+        tokio::task::yield_now().await;
+    }
 }

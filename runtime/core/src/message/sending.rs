@@ -11,6 +11,7 @@ use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::{ActorRecord, AnyCell};
+use crate::life::hosting::yield_if_killed;
 use crate::message::call::Call;
 use crate::message::call::tracking::CalledMethod;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
@@ -80,6 +81,7 @@ impl<A: Actor> Pid<A> {
 impl<A: Actor> Locality<A> {
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
         consume_budget().await;
+        yield_if_killed().await;
         // Nearly all casts find room. The wait is boxed, so that the others neither build nor hold its future.
         let waiting = match self {
             Self::Local(cell) => match cell.try_push(message) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::{Cx, ExitReason, Pid, actor};
+use starlings_runtime::{Cx, ExitReason, Items, Pid, actor};
 use tokio::sync::mpsc;
 
 use crate::bridge::Bridge;
@@ -59,6 +59,18 @@ impl Restless {
         let _ = running.try_send(());
         let _ = cx.pid().again(running);
     }
+
+    #[cast]
+    async fn cast_after_kill(&self, counter: Pid<Counter>, cx: &mut Cx<Self>) {
+        cx.node().kill(&cx.pid());
+        counter.waiting().add(1).await.unwrap();
+    }
+
+    #[call(stream)]
+    async fn send_after_kill(&self, out: &Items<u8>, cx: &mut Cx<Self>) {
+        cx.node().kill(&cx.pid());
+        out.send(1).await.unwrap();
+    }
 }
 
 // promise: task.blocking
@@ -92,4 +104,20 @@ async fn an_actor_that_is_never_idle_is_killed() {
 
     node.kill(&restless);
     while running.recv().await.is_some() {}
+}
+
+#[tokio::test]
+#[ignore = "second tier"]
+async fn a_producer_that_always_finds_room_is_killed() {
+    let node = node("a@h");
+    let counter = node.spawn::<Counter>(0).await.unwrap();
+    let producer = node.spawn::<Restless>(()).await.unwrap();
+    let down = node.monitor(&producer);
+    producer.cast_after_kill(counter.clone()).unwrap();
+    assert_eq!(down.await.reason, ExitReason::Killed);
+    assert_eq!(counter.get().await, Ok(0));
+
+    let producer = node.spawn::<Restless>(()).await.unwrap();
+    let mut items = producer.send_after_kill().await.unwrap();
+    assert!(matches!(items.next().await, Some(Err(_))));
 }

@@ -22,6 +22,7 @@ use crate::escaped::Escaped;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
 use crate::life::gate::Gate;
+use crate::life::hosting::yield_if_killed;
 use crate::message::reply::{Encode, Reply};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
@@ -140,6 +141,7 @@ impl<T> Items<T> {
     /// # Cancel safety
     /// If the future is dropped early, the item is not sent.
     pub async fn send(&self, item: T) -> Result<(), SendItemError> {
+        yield_if_killed().await;
         let (source, encode, scratch) = match &self.sink {
             Sink::Local(items) => return items.send(item).await.map_err(|_| SendItemError::Closed),
             Sink::Remote { source, encode, scratch } => (source, encode, scratch),
