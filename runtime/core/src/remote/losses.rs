@@ -46,7 +46,12 @@ impl Peer {
         if *reason == DownReason::Idle && self.redial_if_needed(node) {
             return;
         }
-        let epoch = self.route.change(|route| self.end_epoch(route));
+
+        let epoch = self.change_route(|route| {
+            // Unlike the requests that were sent, these are safe to retry.
+            route.refuse_requests(&|_| true);
+            self.end_epoch(route)
+        });
         self.fail(node, epoch, &ExitReason::NoConnection);
     }
 

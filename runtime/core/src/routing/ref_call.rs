@@ -307,7 +307,15 @@ async fn attempt(
             }
         }
     };
+
     let answer = poll_fn(|task| call.poll(task)).await;
+    // The end of a session refuses the calls that still wait for it.
+    if answer == Err(CallError::Overloaded)
+        && let Instance::Remote(pid) = to
+        && pid.home().is_closed_or_closing()
+    {
+        return None;
+    }
     if answer != Err(CallError::NoProc) {
         return Some(answer);
     }

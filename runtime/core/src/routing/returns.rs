@@ -67,6 +67,11 @@ impl Receipt {
         Self { flush: peer.flushes.needed.load(Ordering::SeqCst), peer }
     }
 
+    /// Covers everything that is in the peer's lanes, including requests.
+    fn for_next_flush(peer: Arc<Peer>) -> Self {
+        Self { flush: peer.flushes.begun.load(Ordering::SeqCst) + 1, peer }
+    }
+
     pub(super) fn is_confirmed(&self) -> bool {
         self.peer.flushes.completed.load(Ordering::SeqCst) >= self.flush
     }
@@ -169,13 +174,24 @@ impl Peer {
         }
     }
 
+    /// Whether the session has ended, or the peer is about to close it.
+    pub(super) fn is_closed_or_closing(&self) -> bool {
+        !self.has_session() || *self.flushes.has_said_farewell.read_recursive()
+    }
+
     /// Called when the peer is about to close the session. Stops sending casts to the peer, and answers once every cast
-    /// in flight has been accepted or returned.
+    /// and request in flight has arrived.
     pub(crate) fn on_farewell(self: &Arc<Self>, node: &Node, call: CallRef) {
         if std::mem::replace(&mut *self.flushes.has_said_farewell.write(), true) {
             return self.acknowledge(call);
         }
-        let receipt = Receipt::for_all(Arc::clone(self));
+
+        // The peer's actors have stopped, and these requests would hold up the casts behind them until the session closes.
+        self.refuse_waiting_requests();
+
+        let peer = Arc::clone(self);
+        let receipt =
+            if self.awaited() > 0 { Receipt::for_next_flush(peer) } else { Receipt::for_all(peer) };
         let own = node.clone();
         if receipt.is_confirmed() {
             return self.acknowledge(call);
