@@ -1,8 +1,8 @@
 //! The envelopes that wait for one peer: all of them while no session accepts any, and otherwise the requests that found
 //! their lane busy, with whatever their senders have sent since. This module decides the order; `route` sends.
 //!
-//! One sender's envelopes leave in order. Senders that wait for the same lane share it equally by bytes (self-clocked fair
-//! queueing), so requests of one size leave in order of arrival, and a small one does not wait for all large ones.
+//! One sender's envelopes leave in order. Senders that wait for the same lane share it by bytes (fair queueing),
+//! so requests of one size leave in order of arrival, and a small one does not wait for all large ones.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ const CAST_BYTES_MAX: usize = 1 << 20;
 /// them all at once.
 pub(super) const FORCED_BYTES_MAX: usize = 32 << 20;
 
-/// Under overload, a request is sent only if it has this many times as long left as it has waited.
+/// Under overload, a request is sent only if its remaining time is this many times as long as its wait so far.
 const TIME_LEFT_FACTOR: u32 = 3;
 
 #[derive(Default)]
@@ -44,7 +44,7 @@ pub(super) struct SendQueue {
     senders: OrdMap<u64, Sender>,
     /// The senders whose first envelope waits for a busy lane.
     ranked: OrdMap<Rank, LaneKey>,
-    /// For each lane, the `due` of the last request that it took.
+    /// For each lane, about how many bytes each waiting sender has had.
     served: OrdMap<u8, u64>,
     pushed: u64,
     casts_len: usize,
@@ -78,7 +78,7 @@ struct Sender {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     lane: u8,
-    /// How many bytes each sender has had when this request is complete.
+    /// The lane's `served` when the request began to wait, plus the request's size.
     due: u64,
     number: u64,
 }
@@ -195,7 +195,9 @@ impl SendQueue {
             return None;
         }
 
-        self.served.insert(lane, rank.due);
+        // All requests of a burst are due together. If `served` jumped there, a later small request would wait for them all.
+        let served = self.served.entry(lane).or_default();
+        *served += rank.due.saturating_sub(*served).div_ceil(self.ranked.len() as u64);
         self.first_of(*sender)
     }
 

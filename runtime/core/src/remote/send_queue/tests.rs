@@ -43,6 +43,20 @@ fn senders_alternate_and_a_small_request_goes_first() {
 }
 
 #[test]
+fn a_small_request_passes_a_burst_of_many_senders_that_has_begun() {
+    let mut queue = SendQueue::default();
+    for sender in 1..=4 {
+        push_waiting(&mut queue, request(sender, sender, 16 << 10));
+    }
+    let first = queue.next_for(LANE).unwrap();
+    queue.remove(first);
+
+    push_waiting(&mut queue, request(5, 5, 16 << 10));
+    push_waiting(&mut queue, request(6, 6, 10));
+    assert_eq!(served(&mut queue), [6, 2, 3, 4, 5]);
+}
+
+#[test]
 fn one_sender_fills_half_of_the_room_and_all_senders_fill_the_rest() {
     let mut queue = SendQueue::default();
     let mut try_push = |sender, call| {
