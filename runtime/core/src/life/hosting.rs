@@ -123,15 +123,13 @@ pub(crate) fn host_on_thread(
     Ok(switch)
 }
 
-/// Lets a kill take effect on an actor's own thread, which has no cooperative budget. Operations that a handler may await
-/// in a loop without ever having to wait begin with this.
+/// Whether this is the thread of an actor that has been killed. Such a thread has no cooperative budget, so operations that a
+/// handler may await in a loop without ever having to wait yield if this holds.
 #[inline]
-pub(crate) async fn yield_if_killed() {
+pub(crate) fn is_thread_killed() -> bool {
     let is_killed = |own: &OnceCell<Arc<Parker>>| {
         own.get().is_some_and(|parker| *parker.state.lock() == ThreadState::Killed)
     };
     // The thread may be exiting.
-    if PARKER.try_with(is_killed) == Ok(true) {
-        tokio::task::yield_now().await;
-    }
+    PARKER.try_with(is_killed) == Ok(true)
 }

@@ -11,7 +11,7 @@ use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::{ActorRecord, AnyCell};
-use crate::life::hosting::yield_if_killed;
+use crate::life::hosting::is_thread_killed;
 use crate::message::call::Call;
 use crate::message::call::tracking::CalledMethod;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
@@ -81,7 +81,9 @@ impl<A: Actor> Pid<A> {
 impl<A: Actor> Locality<A> {
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
         consume_budget().await;
-        yield_if_killed().await;
+        if is_thread_killed() {
+            tokio::task::yield_now().await;
+        }
         // Nearly all casts find room. The wait is boxed, so that the others neither build nor hold its future.
         let waiting = match self {
             Self::Local(cell) => match cell.try_push(message) {

@@ -91,7 +91,7 @@ impl Peer {
     /// Like [`Peer::withdraw`], for a queued request that has timed out.
     pub(crate) fn expire(self: &Arc<Self>, call: CallRef, timeout: Timeout) -> bool {
         self.change_route(|route| {
-            route.queue.note_missed(timeout);
+            route.queue.note_missed(call, timeout);
             route.withdraw(call)
         })
     }

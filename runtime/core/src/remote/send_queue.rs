@@ -53,6 +53,8 @@ pub(super) struct SendQueue {
     request_bytes: usize,
     /// The longest timeout that a queued request has missed since the queue was last empty.
     missed: Duration,
+    /// How long the latest request that was sent had waited.
+    pub(super) latest_wait: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -201,9 +203,11 @@ impl SendQueue {
         self.first_of(*sender)
     }
 
-    /// Records that a request which had to wait has timed out, whether or not it was sent. That is the sign of overload.
-    pub(super) fn note_missed(&mut self, timeout: Timeout) {
-        if !self.ranked.is_empty() {
+    /// Records that a request which had to wait has timed out. That is the sign of overload, unless the request was sent and
+    /// waits are short, so that a slow actor is the likelier cause.
+    pub(super) fn note_missed(&mut self, call: CallRef, timeout: Timeout) {
+        let is_overload = self.find(call).is_some() || self.latest_wait > timeout.duration() / 2;
+        if is_overload && !self.ranked.is_empty() {
             self.missed = self.missed.max(timeout.duration());
         }
     }

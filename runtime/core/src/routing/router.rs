@@ -24,7 +24,7 @@ use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::awaiting::Callee;
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
-use crate::life::hosting::yield_if_killed;
+use crate::life::hosting::is_thread_killed;
 use crate::message::call::tracking::CalledMethod;
 use crate::message::erased::AnyMessage;
 use crate::message::mailbox::{Fill, Overflow, Refused};
@@ -363,7 +363,9 @@ impl Router {
         message: &mut dyn AnyMessage,
     ) -> Result<(), CastError> {
         tokio::task::coop::consume_budget().await;
-        yield_if_killed().await;
+        if is_thread_killed() {
+            tokio::task::yield_now().await;
+        }
         let Casting { share, removal_count, .. } = self.casting();
         let removals_before = removal_count.load(Ordering::Acquire);
 

@@ -22,7 +22,7 @@ use crate::escaped::Escaped;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
 use crate::life::gate::Gate;
-use crate::life::hosting::yield_if_killed;
+use crate::life::hosting::is_thread_killed;
 use crate::message::reply::{Encode, Reply};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
@@ -141,7 +141,9 @@ impl<T> Items<T> {
     /// # Cancel safety
     /// If the future is dropped early, the item is not sent.
     pub async fn send(&self, item: T) -> Result<(), SendItemError> {
-        yield_if_killed().await;
+        if is_thread_killed() {
+            tokio::task::yield_now().await;
+        }
         let (source, encode, scratch) = match &self.sink {
             Sink::Local(items) => return items.send(item).await.map_err(|_| SendItemError::Closed),
             Sink::Remote { source, encode, scratch } => (source, encode, scratch),

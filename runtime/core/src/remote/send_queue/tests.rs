@@ -82,10 +82,11 @@ fn a_request_is_shed_early_only_after_a_timeout_as_long_as_its_own_was_missed() 
             .map(|waited| queue.is_too_late(&entry, entry.since + Duration::from_millis(waited)))
     };
 
-    assert_eq!(is_late(&queue), [false, false, false, true]);
-    queue.note_missed(Timeout { millis: 500 });
+    queue.note_missed(CallRef(9), Timeout { millis: 4000 });
+    assert_eq!(is_late(&queue), [false, false, false, true], "that request was sent in good time");
+    queue.note_missed(CallRef(1), Timeout { millis: 500 });
     assert_eq!(is_late(&queue), [false, false, true, true]);
-    queue.note_missed(Timeout { millis: 4000 });
+    queue.note_missed(CallRef(1), Timeout { millis: 4000 });
     assert_eq!(is_late(&queue), [false, true, true, true]);
     served(&mut queue);
     assert_eq!(is_late(&queue), [false, false, false, true], "the overload is over");
