@@ -192,7 +192,9 @@ fn send_local<A: Actor, R>(
     }
     let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
-        Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
+        Ok(Some(pushing)) => {
+            Pending::Pushing { pushing, answer: Some(Box::new(answer)), callee: cell }
+        }
         Err(error) => return PendingCall::unsent(cell.core().pid(), error, deadline, tracking),
     };
     PendingCall { state, deadline, detach: None, tracking }
@@ -368,7 +370,8 @@ enum Pending<R> {
     /// The mailbox is full, and its policy is to wait.
     Pushing {
         pushing: BoxFuture<'static, bool>,
-        answer: Option<oneshot::Receiver<Answer<R>>>,
+        /// Boxed for the same reason as `Failed`.
+        answer: Option<Box<oneshot::Receiver<Answer<R>>>>,
         callee: Arc<dyn AnyCell>,
     },
     Local {
@@ -469,7 +472,7 @@ impl<R> PendingCall<R> {
                     match (ready!(pushing.as_mut().poll(cx)), answer.take()) {
                         (true, Some(answer)) => {
                             let callee = Arc::clone(callee);
-                            self.state = Pending::Local { answer, callee };
+                            self.state = Pending::Local { answer: *answer, callee };
                         }
                         (true | false, _) => return Poll::Ready(Err(CallError::NoProc.into())),
                     }
