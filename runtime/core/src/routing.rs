@@ -17,7 +17,7 @@
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
 //! | `reservation` | whether a supervisor is going to start an instance |
-//! | `budget` | the limits on queued casts, and the senders that wait for room |
+//! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
 //! | `dead_letters` | reports of casts that cannot be delivered |
@@ -39,3 +39,4 @@ pub(crate) mod router;
 mod shutdown;
 mod starts;
 pub(crate) mod wait_clock;
+mod wait_list;

@@ -1,10 +1,10 @@
 //! The limits on the casts that the routers of one namespace have queued, and the senders that wait for room.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+
+use super::wait_list::WaitList;
 
 /// The limit for all routers of a namespace. It equals that of a mailbox.
 const LIMIT: Usage = Usage { casts: 65_536, bytes: 64 << 20 };
@@ -32,6 +32,15 @@ impl Usage {
         self.casts < LIMIT.casts / divisor && self.bytes < LIMIT.bytes / divisor
     }
 
+    /// Like [`Usage::has_room`], after `ahead` further casts of the average size. An empty queue always has room, because
+    /// nothing would wake a sender that waited for it.
+    const fn has_room_after(self, ahead: usize, divisor: usize) -> bool {
+        let Some(average) = self.bytes.checked_div(self.casts) else { return true };
+        let casts = self.casts + ahead;
+        let bytes = self.bytes.saturating_add(average.saturating_mul(ahead));
+        Self { casts, bytes }.has_room(divisor)
+    }
+
     const fn plus(self, other: Self) -> Self {
         Self { casts: self.casts + other.casts, bytes: self.bytes + other.bytes }
     }
@@ -51,8 +60,8 @@ impl Usage {
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     used: Mutex<Usage>,
-    /// Holds the first waiting sender of each router whose own queue is short.
-    line: Line,
+    /// The senders that wait although the queue of their own router is short.
+    waiters: WaitList,
 }
 
 /// The part of a [`Budget`] that one router uses.
@@ -61,34 +70,7 @@ pub(super) struct Share {
     budget: Arc<Budget>,
     used: Mutex<Usage>,
     /// Allocated when a sender first waits.
-    lines: OnceLock<Box<Lines>>,
-}
-
-#[derive(Debug, Default)]
-struct Lines {
-    senders: Line,
-    /// See [`Share::wait_for_extra_room`].
-    actors: Line,
-}
-
-/// Senders in their order of arrival. Only the first watches for room, so a change wakes one task.
-#[derive(Debug, Default)]
-struct Line {
-    len: AtomicUsize,
-    front: tokio::sync::Mutex<()>,
-    changed: Notify,
-}
-
-/// A sender's place in a [`Line`].
-struct Place<'a> {
-    line: &'a Line,
-    front: Option<tokio::sync::MutexGuard<'a, ()>>,
-}
-
-/// Holds back later senders until it is dropped, so that they cannot take the room that this sender has waited for.
-pub(super) struct Turn<'a> {
-    _router: Option<Place<'a>>,
-    _namespace: Option<Place<'a>>,
+    waiters: OnceLock<Box<WaitList>>,
 }
 
 /// Reserves room for one cast until it is dropped.
@@ -103,7 +85,7 @@ impl Share {
         Arc::new(Self {
             budget: Arc::clone(budget),
             used: Mutex::default(),
-            lines: OnceLock::new(),
+            waiters: OnceLock::new(),
         })
     }
 
@@ -116,8 +98,11 @@ impl Share {
         all.plus(own).plus(RESERVED).has_room(1)
     }
 
-    pub(super) fn has_waiters(&self) -> bool {
-        self.lines.get().is_some_and(|lines| !lines.senders.is_empty())
+    /// Whether an actor may add a cast while an instance is starting. Its `init` may be waiting for that actor, so holding
+    /// the actor back until the start could deadlock.
+    pub(super) fn has_room_during_init(&self) -> bool {
+        let own = *self.used.lock();
+        own.has_room(STARTING_DIVISOR) && self.has_room()
     }
 
     fn is_short(&self) -> bool {
@@ -132,82 +117,58 @@ impl Share {
     }
 
     /// Waits for a sender's turn. A sender waits as soon as the queue is long, to leave room for those that cannot wait.
-    pub(super) async fn wait_for_room(&self) -> Turn<'_> {
-        let has_shared_room = || self.budget.used.lock().has_room(1);
-        let is_namespace_free = || self.budget.line.is_empty() && has_shared_room();
-        if !self.has_waiters() && self.is_short() && is_namespace_free() {
-            return Turn { _router: None, _namespace: None };
-        }
-
-        let router = self.lines().senders.wait_until(&|| self.is_short()).await;
-        let namespace = if is_namespace_free() {
-            None
-        } else {
-            Some(self.budget.line.wait_until(&has_shared_room).await)
-        };
-        Turn { _router: Some(router), _namespace: namespace }
-    }
-
-    /// Waits for the room that actors get while an instance is starting. Its `init` may be waiting for such an actor, so
-    /// holding that actor back until the start could deadlock.
-    pub(super) async fn wait_for_extra_room(
-        &self,
-        is_starting: &(dyn Fn() -> bool + Sync),
-    ) -> Turn<'_> {
-        let has_room = || {
-            let own = *self.used.lock();
-            own.has_room(STARTING_DIVISOR) && self.has_room() && is_starting()
-        };
-        Turn { _router: Some(self.lines().actors.wait_until(&has_room).await), _namespace: None }
-    }
-
-    pub(super) fn note_starting(&self) {
-        self.lines().actors.changed.notify_waiters();
-    }
-
-    fn lines(&self) -> &Lines {
-        self.lines.get_or_init(Box::default)
-    }
-}
-
-impl Line {
-    fn is_empty(&self) -> bool {
-        self.len.load(Ordering::Relaxed) == 0
-    }
-
-    async fn wait_until(&self, has_room: &(dyn Fn() -> bool + Sync)) -> Place<'_> {
-        self.len.fetch_add(1, Ordering::Relaxed);
-        let mut place = Place { line: self, front: None };
-        place.front = Some(self.front.lock().await);
-
+    pub(super) async fn wait_for_room(&self) {
+        let has_own_room = |ahead| self.used.lock().has_room_after(ahead, LONG_DIVISOR);
+        let has_shared_room = |ahead| self.budget.used.lock().has_room_after(ahead, 1);
         loop {
-            let changed = self.changed.notified();
-            if has_room() {
-                return place;
+            if !has_own_room(self.waiters.get().map_or(0, |waiters| waiters.len())) {
+                self.waiters.get_or_init(Box::default).wait_until(&has_own_room).await;
             }
-            changed.await;
+            if has_shared_room(self.budget.waiters.len()) {
+                return;
+            }
+
+            self.budget.waiters.wait_until(&has_shared_room).await;
+            if self.is_short() {
+                return;
+            }
+        }
+    }
+
+    /// Wakes the senders that still wait after the queue has emptied. Until then, each cast that leaves it wakes one.
+    pub(super) async fn wake_remaining(&self) {
+        if let Some(waiters) = self.waiters.get() {
+            waiters.wake_while(&|| self.is_short()).await;
+        }
+        self.budget.waiters.wake_while(&|| self.budget.has_room()).await;
+    }
+
+    pub(super) fn wake_all(&self) {
+        self.wake_first(usize::MAX);
+    }
+
+    fn wake_first(&self, count: usize) {
+        if let Some(waiters) = self.waiters.get()
+            && self.is_short()
+        {
+            waiters.wake_first(count);
+        }
+        if self.budget.waiters.len() > 0 && self.budget.has_room() {
+            self.budget.waiters.wake_first(count);
         }
     }
 }
 
-impl Drop for Place<'_> {
-    fn drop(&mut self) {
-        self.line.len.fetch_sub(1, Ordering::Relaxed);
+impl Budget {
+    fn has_room(&self) -> bool {
+        self.used.lock().has_room(1)
     }
 }
 
 impl Drop for Room {
     fn drop(&mut self) {
-        let Share { budget, used, lines } = &*self.share;
-        used.lock().remove(self.bytes);
-        budget.used.lock().remove(self.bytes);
-
-        // A waiter joins its line before it takes those locks, so either it sees the room, or it is seen here.
-        if let Some(lines) = lines.get().filter(|lines| !lines.senders.is_empty()) {
-            lines.senders.changed.notify_waiters();
-        }
-        if !budget.line.is_empty() {
-            budget.line.changed.notify_waiters();
-        }
+        self.share.used.lock().remove(self.bytes);
+        self.share.budget.used.lock().remove(self.bytes);
+        self.share.wake_first(1);
     }
 }

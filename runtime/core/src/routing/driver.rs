@@ -89,7 +89,7 @@ impl Driver {
                         drop(caller.send(Ok(bound)));
                     }
                 }
-                Step::Idle => return,
+                Step::Idle => return router.wake_remaining_senders().await,
             }
             tokio::task::coop::consume_budget().await;
         }

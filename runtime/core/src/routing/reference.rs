@@ -73,7 +73,7 @@ use crate::remote::decoding::decoding_node;
 /// Casts for a supervised child stay on their sender's node until an instance has finished `init`. They do not expire
 /// while a supervisor is retrying, or is itself being restarted by a supervisor on its node. A wait of 30 s is reported as
 /// the problem `LongWaitForStart`. When the child is removed or its last supervisor gives up, the casts become
-/// [dead letters](Node::dead_letters), and senders that wait for room get `NoProc`. So they do when their node stops.
+/// [dead letters](Node::dead_letters), and senders that wait for room get `NoProc`. The same happens when their node stops.
 ///
 /// Other casts become dead letters after 30 s without an instance. That applies to a key that cannot start, a name that
 /// nobody supervises, a child that was stopped with `terminate_child`, and a local name whose supervisor is on another node.
@@ -274,7 +274,7 @@ impl<A: Referable> Ref<A> {
     }
 
     /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
-    /// 256 KiB are queued for this address on this node. Waiting senders take turns in their order of arrival. While an
+    /// 256 KiB are queued for this address on this node. Waiting senders are woken in their order of arrival. While an
     /// instance runs `init`, which may depend on the sender, an actor waits only at 16,384 casts or 16 MiB.
     ///
     /// `cart.waiting().add(item)` does the same with the actor's own methods; see [`WaitingCast`](crate::WaitingCast).

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::address::{Context, Space};
-use super::budget::{Room, Share, Turn};
+use super::budget::{Room, Share};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::first::first;
@@ -362,10 +362,10 @@ impl Router {
         message: &mut dyn AnyMessage,
     ) -> Result<(), CastError> {
         tokio::task::coop::consume_budget().await;
-        let Casting { share, removal_count, .. } = self.casting();
+        let removal_count = &self.casting().removal_count;
         let removals_before = removal_count.load(Ordering::Acquire);
 
-        let mut sent = if share.has_waiters() { None } else { self.send_directly(message) };
+        let mut sent = self.send_directly(message);
         loop {
             match sent {
                 Some(Ok(())) => return Ok(()),
@@ -376,7 +376,7 @@ impl Router {
 
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
             // there. The wait is boxed, so that the future of a cast that need not wait stays small.
-            let _turn = Box::pin(self.wait_for_room(message.called())).await?;
+            Box::pin(self.wait_for_room(message.called())).await?;
             if removal_count.load(Ordering::Acquire) != removals_before {
                 return Err(CastError::NoProc);
             }
@@ -387,13 +387,19 @@ impl Router {
         }
     }
 
-    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<Turn<'_>, CastError> {
-        let share = &self.casting().share;
+    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
+        let Casting { share, starting, .. } = self.casting();
         let extra_room = async {
             if current_actor().is_none() {
                 return pending().await;
             }
-            share.wait_for_extra_room(&|| self.starting().is_some()).await
+            loop {
+                let next_start = starting.notified();
+                if share.has_room_during_init() && self.starting().is_some() {
+                    return;
+                }
+                next_start.await;
+            }
         };
 
         let full = || {
@@ -581,9 +587,13 @@ impl Router {
 
     /// Wakes the actors that must not wait for the `init` that has begun.
     pub(super) fn note_starting(self: &Arc<Self>) {
-        let Casting { share, starting, .. } = self.casting();
-        share.note_starting();
-        starting.notify_waiters();
+        self.casting().starting.notify_waiters();
+    }
+
+    pub(super) async fn wake_remaining_senders(&self) {
+        if let Some(casting) = self.casting.get() {
+            casting.share.wake_remaining().await;
+        }
     }
 
     pub(super) fn wake_driver(&self) {
@@ -605,6 +615,9 @@ impl Router {
         let casts = self.route.lock().take_casts();
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
         self.wake_driver();
+        if let Some(casting) = self.casting.get() {
+            casting.share.wake_all();
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use starlings_runtime::{
     Supervisor, actor, spec,
 };
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::fixture::node;
 
@@ -247,4 +247,28 @@ async fn waiting_senders_take_turns_and_are_woken_only_for_their_own() {
     }
     shop.orders.count().await.unwrap();
     assert_eq!(*shop.database.rows.lock(), Vec::from_iter((0..256).chain(300..5000)));
+}
+
+/// Sequence: more senders than the queue has room for begin to wait, and their futures are kept without being polled.
+#[tokio::test(start_paused = true)]
+async fn waiting_casts_that_are_not_polled_hold_up_no_other_sender() {
+    let [shop, _] = Shop::all();
+    (0..256).try_for_each(|order| shop.orders.add(order)).unwrap();
+    let send = |order| {
+        let orders = shop.orders.clone();
+        Box::pin(async move { orders.waiting().add(order).await.unwrap() })
+    };
+    let mut kept = Vec::from_iter((258..600).map(send));
+    for cast in &mut kept {
+        timeout(SECOND / 100, cast).await.unwrap_err();
+    }
+    let behind = tokio::spawn(send(256));
+
+    Supervisor::one_for_one().child(shop.child.clone()).start(&shop.node).await.unwrap();
+    timeout(SECOND, behind).await.unwrap().unwrap();
+    timeout(SECOND, send(257)).await.unwrap();
+    for cast in kept {
+        cast.await;
+    }
+    assert_eq!(shop.orders.count().await, Ok(600));
 }
