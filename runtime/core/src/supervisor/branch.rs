@@ -18,9 +18,9 @@ pub(super) struct Branch {
     node: Node,
     supervisor: AnyPid,
     above: Option<Above>,
-    /// What the supervisors below have left.
+    /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
-    /// What this supervisor leaves.
+    /// The reservations that this supervisor passes on when it exits.
     leaving: Mutex<Vec<Reservation>>,
     has_given_up: AtomicBool,
 }
@@ -38,6 +38,7 @@ struct Above {
 pub(super) struct Left {
     pub(super) child: AnyPid,
     pub(super) reservations: Vec<Reservation>,
+    pub(super) has_given_up: bool,
 }
 
 /// The branches of a node, by the serial of their supervisor.
@@ -124,7 +125,8 @@ impl Drop for Branch {
                     reservation.release();
                 }
             }
-            return branch.add_left(Left { child: child.clone(), reservations });
+            let has_given_up = self.has_given_up();
+            return branch.add_left(Left { child: child.clone(), reservations, has_given_up });
         }
 
         // A program may stop the supervisor of a singleton in order to start it on another node.

@@ -14,6 +14,8 @@ pub(super) struct Reservations {
     own: Vec<Reservation>,
     /// Those of the supervisors that have exited with the child's last instance. They are kept until it has restarted.
     inherited: Vec<Reservation>,
+    /// Whether the supervisor that held the inherited reservations has given up, as opposed to being stopped.
+    has_given_up: bool,
 }
 
 impl Reservations {
@@ -25,7 +27,7 @@ impl Reservations {
 
         let addresses = local.into_iter().chain(cluster).chain(refs);
         let own = Vec::from_iter(addresses.map(|address| Reservation::new(node.clone(), address)));
-        if own.is_empty() { None } else { Some(Box::new(Self { own, inherited: Vec::new() })) }
+        if own.is_empty() { None } else { Some(Box::new(Self { own, ..Self::default() })) }
     }
 }
 
@@ -62,7 +64,9 @@ impl Supervisor {
             };
 
             if let Some(record) = key.and_then(|key| self.records.get_mut(&key)) {
-                record.reservations.get_or_insert_default().inherited.extend(left.reservations);
+                let all = record.reservations.get_or_insert_default();
+                all.inherited.extend(left.reservations);
+                all.has_given_up = left.has_given_up;
             } else if !self.cancels.is_empty() && !matches!(input, Input::StartFailed { .. }) {
                 // The child's start may not have been reported yet.
                 self.branch.add_left(left);
@@ -117,11 +121,11 @@ impl Supervisor {
 
     fn set_reservations(&mut self, key: ChildKey, runs_elsewhere: bool, node: &Node) {
         let all = self.records.get_mut(&key).and_then(|record| record.reservations.as_deref_mut());
-        let Some(Reservations { own, inherited }) = all else { return };
+        let Some(Reservations { own, inherited, has_given_up }) = all else { return };
         let Some(child) = self.state.children().get(key) else { return };
 
         let is_wanted = self.state.is_wanted(key);
-        if !is_wanted {
+        if !is_wanted && *has_given_up {
             inherited.drain(..).for_each(Reservation::cancel);
         }
 

@@ -185,6 +185,25 @@ async fn casts_for_a_terminated_child_expire() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn casts_outlast_the_termination_and_restart_of_a_branch() {
+    for shop in Shop::all() {
+        let branch = Supervisor::one_for_one().child(patient(shop.child.clone()));
+        let root = Supervisor::one_for_one().child(branch.into_child("branch"));
+        let root = root.start(&shop.node).await.unwrap();
+        let producer = shop.begin(Outage::Fails).await;
+        sleep(2 * SECOND).await;
+
+        root.terminate_child("branch".into()).await.unwrap().unwrap();
+        sleep(2 * SECOND).await;
+        *shop.database.outage.lock() = None;
+        root.restart_child("branch".into()).await.unwrap().unwrap();
+
+        producer.await.unwrap().unwrap();
+        assert_eq!(shop.orders.count().await, Ok(1000));
+    }
+}
+
 struct Greeter(u32);
 
 #[actor(crate = starlings_runtime)]
