@@ -11,7 +11,7 @@ use starlings_runtime::{
     Supervisor, actor, spec,
 };
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::fixture::node;
 
@@ -185,6 +185,25 @@ async fn casts_for_a_terminated_child_expire() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn casts_outlast_the_termination_and_restart_of_a_branch() {
+    for shop in Shop::all() {
+        let branch = Supervisor::one_for_one().child(patient(shop.child.clone()));
+        let root = Supervisor::one_for_one().child(branch.into_child("branch"));
+        let root = root.start(&shop.node).await.unwrap();
+        let producer = shop.begin(Outage::Fails).await;
+        sleep(2 * SECOND).await;
+
+        root.terminate_child("branch".into()).await.unwrap().unwrap();
+        sleep(2 * SECOND).await;
+        *shop.database.outage.lock() = None;
+        root.restart_child("branch".into()).await.unwrap().unwrap();
+
+        producer.await.unwrap().unwrap();
+        assert_eq!(shop.orders.count().await, Ok(1000));
+    }
+}
+
 struct Greeter(u32);
 
 #[actor(crate = starlings_runtime)]
@@ -247,4 +266,28 @@ async fn waiting_senders_take_turns_and_are_woken_only_for_their_own() {
     }
     shop.orders.count().await.unwrap();
     assert_eq!(*shop.database.rows.lock(), Vec::from_iter((0..256).chain(300..5000)));
+}
+
+/// Sequence: more senders than the queue has room for begin to wait, and their futures are kept without being polled.
+#[tokio::test(start_paused = true)]
+async fn waiting_casts_that_are_not_polled_hold_up_no_other_sender() {
+    let [shop, _] = Shop::all();
+    (0..256).try_for_each(|order| shop.orders.add(order)).unwrap();
+    let send = |order| {
+        let orders = shop.orders.clone();
+        Box::pin(async move { orders.waiting().add(order).await.unwrap() })
+    };
+    let mut kept = Vec::from_iter((258..600).map(send));
+    for cast in &mut kept {
+        timeout(SECOND / 100, cast).await.unwrap_err();
+    }
+    let behind = tokio::spawn(send(256));
+
+    Supervisor::one_for_one().child(shop.child.clone()).start(&shop.node).await.unwrap();
+    timeout(SECOND, behind).await.unwrap().unwrap();
+    timeout(SECOND, send(257)).await.unwrap();
+    for cast in kept {
+        cast.await;
+    }
+    assert_eq!(shop.orders.count().await, Ok(600));
 }
