@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::service::{HostRequest, Location, Locator, Need, RelayedCall, Retry};
-use starlings_runtime::{AnyPid, BoxFuture, CallError, Node, Pid, RefError};
+use starlings_runtime::{BoxFuture, CallError, Node, Pid, RefError};
 use tokio::time::{Instant, timeout};
 
 use crate::error::KeyedError;
@@ -106,9 +106,8 @@ impl KeyLocator {
         loop {
             let Answered { value, shard } = self.ask(key, request).await?;
             let Opened { found: Found { serial, lease_ms }, on } = value;
-            let pid = AnyPid::unbound(on.unwrap_or_else(|| shard.host.instance().clone()), serial);
+            let pid = self.node.pid_on(on.as_ref().unwrap_or(shard.host.instance()), serial);
             let lease = Duration::from_millis(lease_ms.into());
-            let pid = self.node.bind(&pid);
             // An earlier host may be out of this node's reach, and its instance exits soon.
             if pid.is_local()
                 || pid.instance() == shard.host.instance()

@@ -110,6 +110,7 @@ pub(crate) fn finish(bytes: &mut [u8], start: usize, seq: u32, kind: FrameKind) 
 }
 
 /// Appends an envelope to the body of a frame.
+#[inline]
 pub(crate) fn put_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
     let mut length = envelope.len();
     while length >= 0x80 {

@@ -209,12 +209,19 @@ impl Node {
         self.bound(pid).into_owned()
     }
 
+    /// Returns a bound pid, without the cost of building an unbound one first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pid_on(&self, instance: &NodeInstance, serial: u64) -> AnyPid {
+        AnyPid::new(self.peer(instance), serial)
+    }
+
     /// Like [`Node::bind`], but does not clone a pid that is already bound.
     fn bound<'a>(&self, pid: &'a AnyPid) -> Cow<'a, AnyPid> {
         if pid.home().is_owned_by(self) {
             return Cow::Borrowed(pid);
         }
-        Cow::Owned(AnyPid::new(self.peer(pid.instance()), pid.serial()))
+        Cow::Owned(self.pid_on(pid.instance(), pid.serial()))
     }
 
     /// Parses a pid from its text. `<0.7>` and `<this-node.7>` are local pids, and `<node.7>` refers to the currently

@@ -167,7 +167,8 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
     })
 }
 
-#[inline]
+/// This is not inlined, so that it is compiled once, and a local waiting cast needs no large stack frame.
+#[inline(never)]
 fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     if any.is_local() {
         return Err(CastError::NoProc);

@@ -128,6 +128,7 @@ impl Share {
                 return;
             }
 
+            let _wake_next = WakeNext(&self.budget);
             self.budget.waiters.wait_until(&has_shared_room).await;
             if self.is_short() {
                 return;
@@ -165,10 +166,43 @@ impl Budget {
     }
 }
 
+/// Wakes the next sender when one stops waiting for the namespace, because that one may leave its room unused.
+struct WakeNext<'a>(&'a Budget);
+
+impl Drop for WakeNext<'_> {
+    fn drop(&mut self) {
+        if self.0.has_room() {
+            self.0.waiters.wake_first(1);
+        }
+    }
+}
+
 impl Drop for Room {
     fn drop(&mut self) {
         self.share.used.lock().remove(self.bytes);
         self.share.budget.used.lock().remove(self.bytes);
         self.share.wake_first(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn room_that_a_woken_sender_does_not_use_goes_to_the_next() {
+        let budget = Arc::default();
+        let [stuck, healthy] = [Share::of(&budget), Share::of(&budget)];
+        let room = stuck.take(LIMIT.bytes);
+        let task = &mut Context::from_waker(Waker::noop());
+        let [mut first, mut second] = [(); 2].map(|()| Box::pin(healthy.wait_for_room()));
+        assert!(first.as_mut().poll(task).is_pending());
+        assert!(second.as_mut().poll(task).is_pending());
+
+        drop(room);
+        drop(first);
+        assert!(second.as_mut().poll(task).is_ready());
     }
 }

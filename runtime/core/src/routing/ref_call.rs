@@ -229,7 +229,7 @@ async fn send(
     let mut bound = router.pid_now(need);
     if bound.is_none()
         && need == Need::Mailbox
-        && router.relay(call.message()).is_some_and(|request| call.send_relayed(&request, timeout))
+        && let Some(host) = relay(router, call, timeout)
     {
         // The position of a relayed call is unknown, but it is usually the first message of its instance.
         let position = call.may_answer_later().then_some(0);
@@ -237,6 +237,7 @@ async fn send(
             .await
         {
             Err(CallError::NoProc) => {}
+            Err(CallError::Overloaded) if host.home().is_closed_or_closing() => {}
             answer => return Ok(answer?),
         }
     }
@@ -268,6 +269,12 @@ async fn send(
     }
 }
 
+/// Sends the first call to a key through its host, and returns that host. Returns `None` if nothing was sent.
+fn relay(router: &Router, call: &mut dyn AnyCall, timeout: Duration) -> Option<AnyPid> {
+    let request = router.relay(call.message())?;
+    if call.send_relayed(&request, timeout) { Some(request.host) } else { None }
+}
+
 /// Fails a call to an exiting ancestor of the caller, whose next instance cannot start before the caller has exited.
 fn refuse_if_ancestor(router: &Router, refused_by: Option<&AnyPid>) -> Result<(), CallError> {
     let kind = router.context.space.kind().unwrap_or_default();
@@ -295,6 +302,8 @@ async fn attempt(
             call.send_local(Arc::clone(cell), slot.clone(), timeout);
             Some(slot)
         }
+        // The session could close before the answer, and the caller would not know that nobody has handled the call.
+        Instance::Remote(pid) if pid.home().has_said_farewell() => return None,
         Instance::Remote(pid) => {
             let mut sent = call.send_remote(pid, timeout);
             if sent == Err(CallError::Overloaded) && call.outlasts_overload() {

@@ -42,7 +42,7 @@ pub struct RelayedCall {
 /// An encoded request to a host, which contains a [`RelayedCall`].
 #[derive(Debug)]
 pub struct HostRequest {
-    host: AnyPid,
+    pub(super) host: AnyPid,
     method: MethodId,
     payload: Vec<u8>,
 }

@@ -176,7 +176,11 @@ impl Peer {
 
     /// Whether the session has ended, or the peer is about to close it.
     pub(super) fn is_closed_or_closing(&self) -> bool {
-        !self.has_session() || *self.flushes.has_said_farewell.read_recursive()
+        !self.has_session() || self.has_said_farewell()
+    }
+
+    pub(super) fn has_said_farewell(&self) -> bool {
+        *self.flushes.has_said_farewell.read_recursive()
     }
 
     /// Called when the peer is about to close the session. Stops sending casts to the peer, and answers once every cast

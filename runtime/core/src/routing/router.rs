@@ -210,7 +210,8 @@ impl Router {
                 Access::Locate => return self.locate(need).await,
                 Access::Wait(admitted) => {
                     let early = async { Ok(Ok(self.admit_during_init(false).await)) };
-                    let Ok(bound) = first(admitted, early).await else { continue };
+                    // Boxed, so that the future of a first call stays small.
+                    let Ok(bound) = Box::pin(first(admitted, early)).await else { continue };
                     bound?
                 }
             };
