@@ -40,9 +40,12 @@ pub(crate) struct Timeout {
 }
 
 impl Timeout {
+    /// Rounds up, so that the receiver does not give up a call before its caller does.
     #[inline]
     pub(crate) fn new(timeout: Duration) -> Self {
-        Self { millis: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1) }
+        let has_fraction = !timeout.subsec_nanos().is_multiple_of(1_000_000);
+        let millis = timeout.as_millis() + u128::from(has_fraction);
+        Self { millis: u32::try_from(millis).unwrap_or(u32::MAX).max(1) }
     }
 
     pub(super) fn duration(self) -> Duration {
