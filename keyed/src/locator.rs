@@ -106,7 +106,8 @@ impl KeyLocator {
         loop {
             let Answered { value, shard } = self.ask(key, request).await?;
             let Opened { found: Found { serial, lease_ms }, on } = value;
-            let pid = self.node.pid_on(on.as_ref().unwrap_or(shard.host.instance()), serial);
+            let instance = on.as_ref().unwrap_or_else(|| shard.host.instance());
+            let pid = self.node.pid_on(instance, serial);
             let lease = Duration::from_millis(lease_ms.into());
             // An earlier host may be out of this node's reach, and its instance exits soon.
             if pid.is_local()
