@@ -3,6 +3,8 @@
 //! The crates `starlings-postgres` and `starlings-redis` implement [`Store`]. To support another database, implement it too,
 //! and run the suite of `starlings-conformance` on it.
 
+mod rows;
+
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +15,9 @@ use crate::error::TableError;
 use crate::lock::Token;
 use crate::proto::NoQuorumCause;
 pub use crate::proto::SESSION_TIME;
+pub use rows::{
+    DurableFormat, RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow,
+};
 
 /// The future of an operation on a [`Store`].
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
@@ -24,6 +29,9 @@ pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
 /// request may reach the database late. Retries, leases, waiting and the order of saves are the node's task.
 ///
 /// Keys may contain any character, including NUL. Numbers that identify an owner or a session are random, and use all 64 bits.
+///
+/// The six methods from [`durable_format`](Store::durable_format) on keep the messages and request IDs of durable actors as rows.
+/// Implement all of them and [`StateWrite::rows`], or none. A row must never expire or be evicted.
 #[doc(alias("database", "backend", "storage provider", "persistence plugin"))]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Names the database in reports and logs. The text must not contain a password.
@@ -48,7 +56,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         after: u64,
     ) -> Answer<'a, Loaded>;
 
-    /// Applies a write together with its attachments, if its owner is the state's owner. Returns the owner that it has found.
+    /// Applies a write together with its attachments and rows, if its owner is the state's owner. Returns the owner that it has found.
     ///
     /// A write whose number is not higher than that of the last one is late or repeated. It must change nothing, but its answer
     /// must still wait until the earlier write is durable. If the state has another owner or none, the answer must wait until
@@ -91,6 +99,53 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     fn gauges(&self) -> Answer<'_, Vec<(String, u64)>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
+
+    /// Returns the stored format. It is `Embedded` in a database that release 0.1.4 or an earlier one has created, until it is raised.
+    fn durable_format(&self) -> Answer<'_, DurableFormat> {
+        Box::pin(std::future::ready(Ok(DurableFormat::Embedded)))
+    }
+
+    /// Durably sets the format, unless the stored one is later. From `Rows` on, the database must refuse the takeovers and writes of
+    /// nodes of 0.1.4. The node uses the methods below only in that format.
+    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
+        let _ = format;
+        without_rows()
+    }
+
+    /// Returns the first `count` rows within up to 1,024 ranges, which are sorted and disjoint, from one snapshot. `count` is 1 to
+    /// 1,024. The page should end early once it has 4 MiB.
+    fn rows<'a>(
+        &'a self,
+        table: RowTable,
+        ranges: &'a [RowRange],
+        count: usize,
+    ) -> Answer<'a, RowPage> {
+        let _ = (table, ranges, count);
+        without_rows()
+    }
+
+    /// Measures a range, which may have several hundred thousand rows. This need not be atomic.
+    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
+        let _ = (table, range);
+        without_rows()
+    }
+
+    /// Durably applies all of these changes or none, without an owner. None of them appends.
+    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
+        let _ = changes;
+        without_rows()
+    }
+
+    /// Returns each [kind](StateKey::kind) that has a state, in any order, and possibly others. This need not be atomic. The node
+    /// asks in order to convert the records of the format `Embedded`.
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        without_rows()
+    }
+}
+
+fn without_rows<'a, T: Send + 'a>() -> Answer<'a, T> {
+    let why = "the store cannot keep durable messages as rows: implement `Store::durable_format` and the methods after it";
+    Box::pin(std::future::ready(Err(DatabaseError::Misconfigured(why.to_owned()))))
 }
 
 /// Why an operation on a [`Store`] has failed. Nothing was written, unless the error is `Unanswered`.
@@ -106,7 +161,7 @@ pub enum DatabaseError {
     /// The URL, the password, the permissions, the schema or the database's settings must be changed.
     #[error("{}", Escaped(.0))]
     Misconfigured(String),
-    /// An attachment of a write cannot be applied. The function returns the error for the program, such as `OtherStore`.
+    /// An attachment or a change of a row cannot be applied. The function returns the error for the program, such as `OtherStore`.
     #[error("{}", .0())]
     Rejected(fn() -> TableError),
 }
@@ -171,6 +226,9 @@ pub struct StateWrite {
     pub change: StateChange,
     /// Changes of jobs that must be committed together with the write.
     pub attachments: Vec<Attachment>,
+    /// Up to 3 MiB of changes of rows that must be committed together with the write, whatever `change` is. A late or repeated write
+    /// neither applies nor checks them. There are none unless the format is [`DurableFormat::Rows`].
+    pub rows: Vec<RowChange>,
 }
 
 /// What a [`StateWrite`] does.

@@ -49,7 +49,14 @@ pub(super) async fn scan(
 }
 
 pub(crate) fn first_write(key: &StateKey, owner: u64, change: StateChange) -> StateWrite {
-    StateWrite { key: key.clone(), owner, number: 1, change, attachments: Vec::new() }
+    StateWrite {
+        key: key.clone(),
+        owner,
+        number: 1,
+        change,
+        attachments: Vec::new(),
+        rows: Vec::new(),
+    }
 }
 
 /// Replaces a state by a function of it, atomically. `None` stands for no state.

@@ -66,6 +66,7 @@ impl InDatabase {
             number: write_count.fetch_add(1, Ordering::Relaxed) + 1,
             change,
             attachments,
+            rows: Vec::new(),
         };
         operation.write(&write).await
     }

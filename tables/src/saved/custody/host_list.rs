@@ -60,6 +60,7 @@ pub(super) async fn replace(
         return Ok(false);
     }
     let change = StateChange::Save(StoredState { bytes: encode(after), form: 0 });
-    let write = StateWrite { key, owner, number: 1, change, attachments: Vec::new() };
+    let write =
+        StateWrite { key, owner, number: 1, change, attachments: Vec::new(), rows: Vec::new() };
     operation.write(&write).await.map(|()| true)
 }
