@@ -23,7 +23,7 @@
 //! | the side effects of durable actors | [`HoldingEffects`], [`Effects`], [`holds_effects`], [`after_commit`], [`refuse_commit`], [`catch_handler`] |
 //! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
-//! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`encode_with`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
+//! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`encode_with`], [`decode_kept`], [`ReadBack`], [`StoreError`], `take_named`, [`ArgumentMatch`], [`rename_arguments`] |
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
 //! | the journal and inspection | [`Journal`], [`Entry`], [`Details`], [`Topic`], [`Seen`], [`AwaitedCall`] |
 //! | lost messages, failed calls and errors | [`Problem`], [`Lasting`], [`ProblemSummary`], and the macro `report_error!` |
@@ -215,6 +215,9 @@ pub use crate::remote::invoking::Invoker;
 pub use crate::remote::lookup::{Broadcast, check_of};
 pub use crate::remote::sender::NumberedSenders;
 pub use crate::remote::sender::after_yield;
+pub use crate::remote::wire::by_name::rename_arguments;
+#[cfg(feature = "named-values")]
+pub use crate::remote::wire::named::scan::take_named;
 pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
 pub use crate::routing::address::{Address, AddressSpace};
 pub use crate::routing::dead_letters::Recipient;
@@ -222,4 +225,5 @@ pub use crate::routing::locator::{
     CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
 };
 pub use crate::routing::relay::{HostRequest, RelayedCall};
+pub use crate::stored::parameters::ArgumentMatch;
 pub use crate::stored::{ReadBack, StoreError, encode_named, encode_with};

@@ -17,6 +17,8 @@
 //! Without `named_values`, `save` accepts a type that was not passed to `saved`, because an existing program may try
 //! its new type only after the old one has failed.
 
+pub(crate) mod parameters;
+
 use std::any::type_name;
 
 use parking_lot::Mutex;

@@ -92,6 +92,13 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     /// For how many seconds the actor remembers a request ID. The option `idempotency_secs` sets this.
     const IDEMPOTENCY_SECS: u64 = 600;
 
+    /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
+    /// `removed_fields("fax", "address.county")` sets this.
+    ///
+    /// A path consists of the stored names of fields and variants, and of the indexes in tuple structs. The next write of a state
+    /// drops these fields. A field that the struct still has is not affected.
+    const REMOVED_FIELDS: &'static [&'static str] = &[];
+
     /// The actor types to which this one sends.
     #[doc(hidden)]
     const RECEIVERS: &'static [Receiver];

@@ -18,7 +18,7 @@ use serde::de::{
 use serde::{Deserializer, Serialize};
 use serde_json::Value;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{NAMED_FORM, decode_kept};
+use starlings_runtime::service::{ArgumentMatch, NAMED_FORM, decode_kept};
 use starlings_runtime::{ExitReason, Node, RemoteFunction};
 
 use super::{Job, trace};
@@ -128,15 +128,11 @@ pub(crate) fn read<F: RemoteFunction<Args: JobArgs>>(
             || (0..names(wanted).len()).rev().filter(|_| stored.is_empty()).find_map(with_fewer);
         return node.read_kept(&args.bytes, args.form).or_else(|why| fewer().ok_or(why));
     }
-    let (before, after) = (names(stored), names(wanted));
-    let target = |(index, name): (usize, &&str)| {
-        let renamed = after.get(index).filter(|new| !before.contains(new)).map(|_| index);
-        after.iter().position(|it| it == name).or(renamed)
-    };
-    let targets: Vec<_> = before.iter().enumerate().map(target).collect();
+    let ArgumentMatch { targets, is_ambiguous } =
+        ArgumentMatch::new(&names(stored), &names(wanted));
     let failed = |why: &str| format!("the parameters ({stored}) have become ({wanted}): {why}");
-    if targets.contains(&None) && targets.iter().flatten().count() < after.len() {
-        return Err(failed("a parameter must not be renamed and moved at once"));
+    if is_ambiguous {
+        return Err(failed(ArgumentMatch::AMBIGUOUS));
     }
     rearranged(targets).map_err(|why| failed(&why))
 }

@@ -69,6 +69,7 @@ pub(super) fn impls(actor: &Actor) -> TokenStream {
         actor.options.sends_to.iter().filter(|it| ![text(ty), "Self".into()].contains(&text(it)));
     let receivers: Vec<_> = others.chain([ty]).collect();
     let secs = actor.options.idempotency_secs.iter();
+    let removed_fields = &actor.options.removed_fields;
     let sends = methods(actor).filter_map(|it| send(actor, it));
     let codecs = codecs(actor);
     quote! {
@@ -92,6 +93,7 @@ pub(super) fn impls(actor: &Actor) -> TokenStream {
         #[allow(unused_imports, unused_mut, unused_variables, unreachable_code, clippy::all, clippy::pedantic, reason = "not every method takes everything")]
         impl #durable::Durable for #ty {
             type Sender<'a> = #sender<'a>;
+            const REMOVED_FIELDS: &'static [&'static str] = &[#(#removed_fields),*];
             const RECEIVERS: &'static [#durable::generated::Receiver] = &[#(#durable::generated::Receiver::of::<#receivers>()),*];
             #(const IDEMPOTENCY_SECS: u64 = #secs;)*
 
@@ -123,7 +125,11 @@ fn codecs(actor: &Actor) -> TokenStream {
         let encode = codec::encode_arguments(actor, method, true);
         encodes.push(quote!(#message::#variant { #(#borrowed,)* .. } => { #encode }));
         let decode = codec::decode_arguments(actor, method, true);
-        decodes.push(quote!(#name => { #decode #made }));
+        let parameters = function.fields().map(|argument| argument.name.unraw().to_string());
+        decodes.push(quote!(#name => {
+            let #payload = &*#rt::service::rename_arguments(#payload, &[#(#parameters),*])?;
+            #decode #made
+        }));
         let run = if let Kind::Call(reply) = &method.kind {
             let call = invoke(function);
             let append = codec::wire_call(rt, reply, &quote!(append_evolving(&#call, "", #out)?));

@@ -36,6 +36,9 @@ pub(super) fn check(actor: &Actor) -> Result<()> {
     let Actor { options, block, ident, init, methods, infos, terminate, .. } = actor;
     let refuse = |span, help: &str| Err(Error::new(span, help));
     if !options.is_durable {
+        if let Some(path) = options.removed_fields.first() {
+            return refuse(path.span(), "`removed_fields` must be used on a durable actor");
+        }
         let is_plain = options.sends_to.is_empty() && options.idempotency_secs.is_none();
         let help = "`sends_to` and `idempotency_secs` need durable = true";
         return if is_plain { Ok(()) } else { refuse(ident.span(), help) };

@@ -25,6 +25,8 @@ pub(crate) struct Options {
     /// The other actor types to which a durable actor sends.
     pub(crate) sends_to: Vec<Type>,
     pub(crate) idempotency_secs: Option<LitInt>,
+    /// The paths of the stored fields that a durable actor does not keep.
+    pub(crate) removed_fields: Vec<LitStr>,
 }
 
 impl Options {
@@ -54,10 +56,12 @@ impl Parse for Options {
             is_durable: false,
             sends_to: Vec::new(),
             idempotency_secs: None,
+            removed_fields: Vec::new(),
         };
         while !input.is_empty() {
             let help = "the options of #[actor] are name = \"…\", evolve = true, durable = true, \
-                        sends_to(Type), idempotency_secs = N, capacity = N, overflow = Policy, \
+                        sends_to(Type), idempotency_secs = N, removed_fields(\"…\"), \
+                        capacity = N, overflow = Policy, \
                         thread = true, spawnable = false and crate = path";
             if input.peek(Token![crate]) {
                 input.parse::<Token![crate]>()?;
@@ -68,6 +72,8 @@ impl Parse for Options {
                 let types;
                 syn::parenthesized!(types in input);
                 options.sends_to.extend(types.parse_terminated(Type::parse, Token![,])?);
+            } else if input.fork().parse::<Ident>().is_ok_and(|name| name == "removed_fields") {
+                options.removed_fields.extend(removed_fields(input)?);
             } else {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
                 input.parse::<Token![=]>().map_err(|_| Error::new(option.span(), help))?;
@@ -91,6 +97,14 @@ impl Parse for Options {
         }
         Ok(options)
     }
+}
+
+/// Parses the option `removed_fields("a", "b.c")`.
+fn removed_fields(input: ParseStream<'_>) -> Result<Vec<LitStr>> {
+    input.parse::<Ident>()?;
+    let paths;
+    syn::parenthesized!(paths in input);
+    Ok(paths.parse_terminated(<LitStr as Parse>::parse, Token![,])?.into_iter().collect())
 }
 
 /// Parses the value of the option `name`. `of` describes the named item in an error message.

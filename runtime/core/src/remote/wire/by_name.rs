@@ -11,6 +11,8 @@
 //! too. The sender refuses a value that would not survive the named encoding either, and a marked value for a peer
 //! whose greeting lacks `.named-values`.
 
+use std::borrow::Cow;
+
 use postcard::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -21,6 +23,7 @@ use super::{Form, NAMED_FORM, Refused, append, decode_kept, form, named};
 use crate::remote::decoding::explained;
 use crate::remote::envelope::Envelope;
 use crate::remote::round_trip::have_same_bytes;
+use crate::stored::parameters::ArgumentMatch;
 
 /// Begins a marked value. It is too long for any varint, so only raw bytes and floats can begin like this in postcard. A
 /// value that does is sent as a marked one.
@@ -155,4 +158,40 @@ pub(crate) fn find_evolving<T: DeserializeOwned>(
     }
     let found = default.map(|default| default()).or_else(|| named::decode(NIL).ok());
     found.ok_or_else(|| explained(format!("the sender's build has no argument `{wanted}`")))
+}
+
+/// Gives the stored arguments of a durable actor's method the names of the parameters that [match](ArgumentMatch) them.
+///
+/// # Errors
+/// Fails if the bytes are not arguments, or if the match is ambiguous.
+pub fn rename_arguments<'a>(stored: &'a [u8], parameters: &[&str]) -> Result<Cow<'a, [u8]>, Error> {
+    let read = || {
+        let mut rest = stored;
+        std::iter::from_fn(move || {
+            (!rest.is_empty()).then(|| take_fixed::<Evolving<'a>>(&mut rest))
+        })
+    };
+    if read().all(|argument| argument.is_ok_and(|argument| parameters.contains(&argument.name))) {
+        return Ok(Cow::Borrowed(stored));
+    }
+
+    let arguments = read().collect::<Result<Vec<_>, _>>()?;
+    let names: Vec<_> = arguments.iter().map(|argument| argument.name).collect();
+    let ArgumentMatch { targets, is_ambiguous } = ArgumentMatch::new(&names, parameters);
+    if is_ambiguous {
+        return Err(explained(format!(
+            "the parameters ({}) have become ({}): {}",
+            names.join(","),
+            parameters.join(","),
+            ArgumentMatch::AMBIGUOUS
+        )));
+    }
+
+    let mut renamed = Vec::new();
+    for (argument, target) in arguments.into_iter().zip(targets) {
+        if let Some(name) = target.and_then(|index| parameters.get(index)) {
+            append(&Evolving { name, ..argument }, &mut renamed)?;
+        }
+    }
+    Ok(Cow::Owned(renamed))
 }

@@ -8,7 +8,7 @@
 //! is decoded (`scan`).
 
 mod complete;
-mod scan;
+pub(crate) mod scan;
 mod walk;
 
 use std::marker::PhantomData;

@@ -37,6 +37,20 @@ pub(super) fn check(mut bytes: &[u8]) -> Result<(), String> {
     }
 }
 
+/// Takes one value in the named encoding off the bytes, without decoding it. Returns `None` if it is malformed.
+pub fn take_named<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut rest = *bytes;
+    let mut left = 1_u64;
+    while left > 0 {
+        left -= 1;
+        match take_head(&mut rest)? {
+            Body::Bytes(len) => rest = rest.get(usize::try_from(len).ok()?..)?,
+            Body::Values(len) => left = left.checked_add(len)?,
+        }
+    }
+    bytes.split_off(..bytes.len() - rest.len())
+}
+
 /// Takes the marker of a value off the bytes, and its length if it has one.
 #[inline]
 fn take_head(bytes: &mut &[u8]) -> Option<Body> {
