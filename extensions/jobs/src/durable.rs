@@ -2,13 +2,14 @@
 
 use starlings_runtime::Cx;
 use starlings_runtime::service::{after_commit, refuse_commit};
-use starlings_tables::durable::{Durable, generated::add_change};
+use starlings_tables::durable::Durable;
+use starlings_tables::durable::generated::{ReminderId, add_change, revoke_ticket};
 
 use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle};
 use crate::new_job::NewJob;
-use crate::store::Change;
+use crate::store::{Change, Key, Target};
 
 /// What a change counts towards the limit of a handler, besides its arguments.
 const CHANGE_BYTES: usize = 1 << 10;
@@ -49,10 +50,37 @@ fn add<A: Durable>(cx: &Cx<A>, queue: &QueueHandle, change: Change) -> Result<()
     let (node, name) = (cx.node().clone(), queue.name().to_owned());
     let store = queue.checked_store(&node)?.clone();
     let bytes = if let Change::Add(job) = &change { job.spec.args.bytes.len() } else { 0 };
-    let apply = move |tx: &mut starlings_tables::Tx<'_>| store.change_within(tx, &change).map(drop);
-    add_change(cx, CHANGE_BYTES + bytes, apply);
+    let target = target_of(&change);
+
+    // A replaced reminder may be under way, and its worker must be able to read that it is over.
+    if let (Change::Add(job), Some(key @ Target::Key(Key::Reminder { .. }))) = (&change, &target)
+        && store.job_unless_replaced(job.id).is_none()
+    {
+        let (store, cancel) = (store.clone(), Change::Cancel(key.clone()));
+        add_change(cx, 0, move |tx| store.change_within(tx, &cancel).map(drop));
+    }
+    add_change(cx, CHANGE_BYTES + bytes, move |tx| store.change_within(tx, &change).map(drop));
+    revoke_ticket(cx, |reminder| target.is_some_and(|target| refers_to(&target, reminder)));
+
     if is_in_database(&node) {
         after_commit(move || crate::queue::wake(&node, &name));
     }
     Ok(())
+}
+
+/// The job that a change may cancel or replace.
+fn target_of(change: &Change) -> Option<Target> {
+    match change {
+        Change::Add(job) => job.spec.options.key.clone().map(Target::Key),
+        Change::Cancel(target) => Some(target.clone()),
+        Change::Retry(..) | Change::Finish(_) | Change::SetPaused(_) => None,
+    }
+}
+
+fn refers_to(target: &Target, reminder: &ReminderId) -> bool {
+    match target {
+        Target::Id(id) => id.to_bytes() == reminder.job,
+        Target::Key(Key::Reminder { name, .. }) => *name == reminder.name,
+        Target::Key(Key::Unique(_) | Key::Cron(_)) => false,
+    }
 }

@@ -37,13 +37,15 @@ pub struct Job {
     run: u32,
     failures: u32,
     #[serde(skip)]
+    pub(crate) timeout_ms: u64,
+    #[serde(skip)]
     pub(crate) shared: Arc<Shared>,
 }
 
 impl Job {
     pub(crate) fn new(queue: &str, assignment: &Assignment, shared: Arc<Shared>) -> Self {
-        let Assignment { attempt, run, failures, .. } = *assignment;
-        Self { queue: queue.to_owned(), attempt, run, failures, shared }
+        let Assignment { attempt, run, failures, timeout_ms, .. } = *assignment;
+        Self { queue: queue.to_owned(), attempt, run, failures, timeout_ms, shared }
     }
 
     /// Creates a job that has failed this many times, so that a unit test can call a job's function without a node.
@@ -66,7 +68,14 @@ impl Job {
     pub fn for_test(failures: u32) -> Self {
         let attempt =
             AttemptId { job: JobId::new(0, 0), number: failures.saturating_add(1), token: 0 };
-        Self { queue: "test".to_owned(), attempt, run: 1, failures, shared: Arc::default() }
+        Self {
+            queue: "test".to_owned(),
+            attempt,
+            run: 1,
+            failures,
+            timeout_ms: 0,
+            shared: Arc::default(),
+        }
     }
 
     /// The id of the job, which is the same in all its attempts. Use it as an idempotency key for external services.

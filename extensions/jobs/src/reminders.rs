@@ -1,6 +1,7 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
 //!
-//! The reply acknowledges the reminder, and is held until the actor's state is durable. An event has no reply and does
+//! A durable actor [ends](ending) a reminder in the commit of its handler. For any other actor,
+//! the reply acknowledges the reminder, and is held until the actor's state is durable. An event has no reply and does
 //! not cross nodes, so it would need a second way of delivery. A handler that writes nothing acknowledges too, so
 //! actors with reminders confirm by default that they own their state. Confirming only before a reminder would keep
 //! their other calls available without a quorum, but would need a flag in each call. The call has no deadline, because
@@ -10,6 +11,7 @@
 //! node's senders are resumed. It waits at most 10 s for the casts that `Ref`s on its own node have queued for the
 //! actor.
 
+mod ending;
 pub(crate) mod ordering;
 
 use std::fmt::Display;
@@ -26,12 +28,15 @@ use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
+use starlings_tables::durable::generated::{
+    Codec, EndReminder, Progress, Reminding, missed_occurrences,
+};
 use starlings_tables::{OwnerFence, Tables};
 
 use crate::builder::store_of;
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle, system_time};
-use crate::job::JobResult;
+use crate::job::{Job, JobResult};
 use crate::new_job::{ARGS_BYTES_MAX, Due, NewJob};
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Key, Status};
@@ -68,11 +73,13 @@ pub struct Reminder {
     name: String,
     due: Micros,
     value: Payload,
+    #[serde(skip, default = "missed_occurrences")]
+    missed: u64,
 }
 
 /// The arguments of a reminder's job. They are stored. The [form](Payload::form) of their payload is the period of a periodic
 /// reminder in microseconds, and otherwise 0.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Delivery {
     /// Empty for a singleton.
     kind: String,
@@ -95,6 +102,16 @@ impl Reminder {
     #[must_use]
     pub fn due(&self) -> SystemTime {
         system_time(self.due)
+    }
+
+    /// How many occurrences of a durable actor's periodic reminder were merged into this one, as after an outage. To bill for
+    /// each period, charge `1 + missed()` times.
+    ///
+    /// An occurrence whose handler kept failing until the next one was due does not count as missed. The number is 0 for an
+    /// actor that is not durable, and it is not kept in a copy that is stored or sent on.
+    #[must_use]
+    pub const fn missed(&self) -> u64 {
+        self.missed
     }
 
     /// Decodes the value that the reminder was set with. A pid or `Ref` in the value must be passed to `Node::bind` or
@@ -147,6 +164,10 @@ impl Reminders {
     /// without a reply or drops its `Reply`, the reminder is retried like a job, and the actor's later reminders do not wait
     /// for it. After a shutdown, a replaced instance or a lost node, it is retried too, but that is not a failure.
     ///
+    /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. If `call` makes several calls
+    /// through the `Ref`, that is the first one that has an effect, so the rest is not retried. A call that has an idempotency key,
+    /// or arguments that cannot be stored, is delivered as to any other actor.
+    ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
     ///
@@ -163,7 +184,7 @@ impl Reminders {
         let call = Arc::new(call);
         let handler: Handler = Arc::new(move |node, job, args| {
             let call = Arc::clone(&call);
-            Box::pin(async move { deliver(&*call, &node, job.id(), args).await })
+            Box::pin(async move { deliver(&*call, &node, job, args).await })
         });
         self.worker.settings.on_start.push(declare::<A>);
         Self { worker: self.worker.handler(A::NAME, handler) }
@@ -203,6 +224,7 @@ fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
         let (store, change) = (store_of(node).queue(Reminders::QUEUE), Change::SetPaused(false));
         let tried = Tables::of(node).rehearse(&|tx| store.change_within(tx, &change).map(drop));
         tried.map_err(ExitReason::error)?;
+        node.extension(|| EndReminder(ending::end));
     }
     node.extension(Declared::default).0.write().insert(A::NAME);
     // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.
@@ -218,7 +240,7 @@ pub(crate) fn periodic_function(actor_type: &str) -> String {
 async fn deliver<A, C, R>(
     call: &(impl Fn(Ref<A>, Reminder) -> C + Sync),
     node: &Node,
-    job: JobId,
+    job: Job,
     args: Payload,
 ) -> Outcome
 where
@@ -227,13 +249,13 @@ where
     R: JobResult,
 {
     let decoded = decode_kept(&args.bytes, 0)
-        .and_then(|it: Delivery| Ok((node.read_kept(&it.encoded_ref(), 0)?, it.reminder)));
-    let (actor, reminder) = match decoded {
+        .and_then(|delivery: Delivery| Ok((node.read_kept(&delivery.encoded_ref(), 0)?, delivery)));
+    let (actor, mut delivery) = match decoded {
         Ok(decoded) => decoded,
         Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
     };
-    let (first, period) = (reminder.due, args.form);
-    let due = match if period == 0 { Ok(first) } else { due_in_store(node, job).await } {
+    let (first, period) = (delivery.reminder.due, args.form);
+    let due = match if period == 0 { Ok(first) } else { due_in_store(node, job.id()).await } {
         Ok(due) => due,
         Err(outcome) => return outcome,
     };
@@ -242,9 +264,54 @@ where
         let why = "no connected node runs this keyed actor type or singleton";
         return Outcome::Postponed(why.to_owned());
     };
-    let answer = call(actor, Reminder { due: latest(), ..reminder }).into_future();
-    let outcome = answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of);
+
+    delivery.reminder.due = latest();
+    let run = |actor, reminder| {
+        let answer = call(actor, reminder).into_future();
+        async { answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of) }
+    };
+    let codec = A::durable_codec().and_then(|codec| codec.downcast_ref::<Codec>().copied());
+    let outcome = if let Some(codec) = codec {
+        // Each earlier run of this job has delivered one occurrence.
+        let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
+        delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());
+        deliver_durably(
+            run,
+            actor,
+            codec,
+            ending::Attempt { node: node.clone(), job, delivery, period },
+        )
+        .await
+    } else {
+        run(actor, delivery.reminder).await
+    };
     if period == 0 { outcome } else { outcome.recurring(latest().saturating_add(period)) }
+}
+
+async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
+    run: impl FnOnce(Ref<A>, Reminder) -> F,
+    actor: Ref<A>,
+    codec: Codec,
+    attempt: ending::Attempt,
+) -> Outcome {
+    attempt.job.shared.state.lock().outlasts_cancellation = true;
+    let (reminder, is_periodic) = (attempt.delivery.reminder.clone(), attempt.period > 0);
+    let (node, to) = (attempt.node.clone(), (*actor).as_ref().clone());
+    let reminding = Arc::new(Reminding::new(node, to, codec, Box::new(attempt)));
+    let detour = Arc::downgrade(&reminding);
+    let mut outcome = run(Ref::with_detour(&actor, detour), reminder).await;
+
+    // Even if the handler had no effect, the missed occurrences must not be counted again.
+    if is_periodic
+        && matches!(outcome, Outcome::Succeeded(_))
+        && let Err(error) = reminding.end().await
+    {
+        outcome = outcome_of_error(&error);
+    }
+    match reminding.progress() {
+        Progress::Open | Progress::Ended => outcome,
+        Progress::Withdrawn => Outcome::Interrupted,
+    }
 }
 
 /// Returns the time at which the dispatcher has found a periodic reminder due, or the outcome if it must not be delivered.
@@ -290,8 +357,8 @@ fn outcome_of_error(error: &RefError) -> Outcome {
 /// Adds methods to the context of a keyed actor or a singleton that set and cancel its reminders.
 ///
 /// A reminder survives passivation, moves and restarts, and starts the actor when it is due. An actor gets its reminders
-/// one at a time, by due time. A reminder can arrive twice after a fault, and cancelling or replacing it does not take it out
-/// of the actor's mailbox, so the handler must check the actor's state.
+/// one at a time, by due time. A reminder of a durable actor takes effect once, and never after a handler has cancelled or
+/// replaced it. Any other actor can get a reminder twice, or after its cancellation, so its handler must check its state.
 pub trait Remind {
     /// Prepares a reminder, which replaces any earlier one of this actor with the same name. A durable actor passes the
     /// result to [`Enqueue::enqueue`](crate::Enqueue::enqueue). Any other actor awaits it, or passes it to
@@ -323,6 +390,7 @@ pub trait Remind {
     ///
     /// Occurrences that are missed during an outage are merged into one delivery, and those that pass during a delivery are
     /// skipped. If the handler fails, the reminder is retried until its next occurrence, and it never becomes dead.
+    /// For a durable actor, [`Reminder::missed`] counts the merged and skipped ones, and each occurrence is a job with an id of its own.
     #[doc(alias("periodic", "recurring", "interval"))]
     fn remind_every<T: Serialize + DeserializeOwned>(
         &self,
@@ -361,7 +429,8 @@ impl<A: Addressable> Remind for Cx<A> {
         let (kind, key) = self.lasting_name().unwrap_or_default();
         let args =
             node.encode_stored(value, ARGS_BYTES_MAX, &[ReadBack::unchanged::<T>()]).map(|value| {
-                let reminder = Reminder { name: name.to_owned(), due, value: value.into() };
+                let reminder =
+                    Reminder { name: name.to_owned(), due, value: value.into(), missed: 0 };
                 (encode(&Delivery { kind: kind.to_string(), key: key.to_string(), reminder }), 0)
                     .into()
             });

@@ -67,6 +67,14 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
     /// Returns the status of a job.
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>>;
 
+    /// Returns the status of a job, unless it has lost its key to another job. Like [`job`](Self::job), it sees all earlier commits.
+    ///
+    /// The default returns `None`, so a durable actor cancels a reminder before it replaces it, which costs a further change.
+    fn job_unless_replaced(&self, id: JobId) -> Option<Answer<'_, Option<Status>>> {
+        let _ = id;
+        None
+    }
+
     /// Returns up to `count` dead jobs, the latest first.
     fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>>;
 

@@ -199,6 +199,17 @@ fn head_in(row: &Row) -> Result<Option<Head>, TableError> {
 }
 
 impl Queue {
+    /// Reads the status of a job, if its row meets a condition in SQL.
+    async fn status_if(&self, id: JobId, condition: &str) -> Result<Option<Status>, TableError> {
+        let text = format!(
+            "select {STATUS_COLUMNS} from starlings.jobs where id = $1 and queue = $2 and ({condition})"
+        );
+        let id = id.to_bytes().to_vec();
+        let parameters: &Parameters<'_> = &[(&id, Type::BYTEA), (&self.name, Type::TEXT)];
+        let rows = insist(|| self.postgres.read(&text, parameters)).await?;
+        rows.first().map(status_in).transpose()
+    }
+
     /// The queue and the key, if a change locks the job that has a key.
     fn locked_key(&self, change: &Change) -> Option<Vec<u8>> {
         let key = match change {
@@ -247,14 +258,11 @@ impl QueueStore for Queue {
     }
 
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>> {
-        Box::pin(async move {
-            let text =
-                format!("select {STATUS_COLUMNS} from starlings.jobs where id = $1 and queue = $2");
-            let id = id.to_bytes().to_vec();
-            let parameters: &Parameters<'_> = &[(&id, Type::BYTEA), (&self.name, Type::TEXT)];
-            let rows = insist(|| self.postgres.read(&text, parameters)).await?;
-            rows.first().map(status_in).transpose()
-        })
+        Box::pin(self.status_if(id, "true"))
+    }
+
+    fn job_unless_replaced(&self, id: JobId) -> Option<Answer<'_, Option<Status>>> {
+        Some(Box::pin(self.status_if(id, "has_key or key is null")))
     }
 
     fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>> {

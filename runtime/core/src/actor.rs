@@ -141,6 +141,13 @@ pub trait Actor: Sized + Send + 'static {
         None
     }
 
+    /// Returns the `Codec` of a durable actor, for code that accepts any actor type.
+    #[doc(hidden)]
+    #[must_use]
+    fn durable_codec() -> Option<Box<dyn std::any::Any>> {
+        None
+    }
+
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
     /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.

@@ -25,6 +25,7 @@
 pub(crate) mod address;
 mod budget;
 pub(crate) mod dead_letters;
+pub(crate) mod detour;
 mod driver;
 pub(crate) mod error;
 mod first;

@@ -221,6 +221,7 @@ pub use crate::remote::wire::named::scan::take_named;
 pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
 pub use crate::routing::address::{Address, AddressSpace};
 pub use crate::routing::dead_letters::Recipient;
+pub use crate::routing::detour::{BoxedReply, Detour};
 pub use crate::routing::locator::{
     CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
 };

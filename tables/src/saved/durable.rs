@@ -26,7 +26,7 @@
 //!
 //! | Cause | The error of a call without an idempotency key |
 //! |---|---|
-//! | it panics; the actor exits, unless the message was a durable send or had an idempotency key | `Down` |
+//! | it panics; the actor exits, unless the message was a durable send or a reminder, or had an idempotency key | `Down` |
 //! | it handles a cast or an event, and returns an `Err` | |
 //! | the outbox has no room for its messages | `Overloaded` |
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
@@ -54,6 +54,9 @@ mod courier;
 mod ledger;
 mod markers;
 pub(crate) mod record;
+mod reminders;
+mod reminding;
+mod replied;
 mod serving;
 mod turn;
 mod wire;
@@ -61,6 +64,7 @@ mod wire;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::service::BoxedReply;
 use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireError};
 
 pub(super) use book::Book;
@@ -75,8 +79,12 @@ pub mod generated {
     pub use super::courier::Receiver;
     pub use super::ledger::{Answer, Receipt};
     pub use super::markers::wake_senders;
+    pub use super::reminders::{EndReminder, missed_occurrences, revoke_ticket};
+    pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
+    pub use super::replied::{PlainReply, Replied};
     pub use super::serving::serve;
     pub use super::turn::{Sending, add_change, end_turn, load};
+    pub use super::wire::{Occurrence, ReminderId};
 }
 
 /// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.
@@ -116,14 +124,17 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     #[doc(hidden)]
     fn decode_stored(method: &str, arguments: &[u8]) -> Result<Self::Message, WireError>;
 
-    /// Runs the handler of a message, and appends its reply.
+    #[doc(hidden)]
+    fn decode_stored_reply(method: &str, reply: &[u8]) -> Result<BoxedReply, WireError>;
+
+    /// Runs the handler of a message, and appends its reply. Returns whether that is an `Err`.
     #[doc(hidden)]
     fn apply(
         &mut self,
         message: Self::Message,
         cx: &mut Cx<Self>,
         out: &mut Envelope,
-    ) -> Result<(), WireError>;
+    ) -> Result<bool, WireError>;
 }
 
 /// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.

@@ -4,6 +4,10 @@
 //! number. A late takeover then neither replaces a later instance nor makes an outdated one the owner again, and a late write never
 //! overtakes a later one.
 //!
+//! A store removes the owner together with the state, and an absent record does not show who has removed it. So a durable actor
+//! clears its state by saving a [blank] value, which it removes when it exits. Release 0.1.4 refuses that value for other actors.
+//! They remove the record, and claim it again only if the store has confirmed that the removal was theirs.
+//!
 //! A save that stays unanswered fails with `Forgotten` and not with `Unknown`, because the caller has no way to learn
 //! its outcome.
 
@@ -11,8 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use super::durable::record::{blank, is_blank};
 use super::ownership::Owner;
 use super::record::{Answer, Body, Decode, Record};
 use crate::database::{Database, Operation, Purpose};
@@ -28,15 +31,10 @@ pub(super) struct InDatabase {
     owner: AtomicU64,
     write_count: AtomicU64,
     has_taken_over: AtomicBool,
-    vacancy: Mutex<Vacancy>,
-}
-
-/// A store removes the owner together with the state, so the instance then takes the empty record over again.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-struct Vacancy {
-    removals: u64,
-    /// The id with which it does so. Set from the start of a removal until that has succeeded.
-    next_owner: Option<u64>,
+    /// Whether the stored value is known to be blank, with no later save in doubt.
+    is_blank: AtomicBool,
+    /// Held from a removal until the record is claimed again, during which it has no owner.
+    removing: tokio::sync::Mutex<()>,
 }
 
 impl InDatabase {
@@ -49,7 +47,8 @@ impl InDatabase {
             owner: AtomicU64::new(tables.node().platform().random()),
             write_count: AtomicU64::new(0),
             has_taken_over: AtomicBool::new(false),
-            vacancy: Mutex::default(),
+            is_blank: AtomicBool::new(false),
+            removing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -70,15 +69,19 @@ impl InDatabase {
         operation.write(&write).await
     }
 
-    /// Becomes the owner again after a removal, unless another instance has become it.
-    async fn fill_vacancy(&self, operation: &mut Operation<'_>) -> Result<(), TableError> {
-        let Self { database, key, .. } = self;
-        let Some(next) = self.vacancy.lock().next_owner else { return Ok(()) };
-        let takeover = || database.store.take_over(key, None, next);
-        if operation.insist(Purpose::Takeover, takeover).await?.owner == Some(next) {
-            self.owner.store(next, Ordering::Relaxed);
-        }
-        self.vacancy.lock().next_owner = None;
+    /// Removes the record, and claims it again. If that fails, the instance counts as replaced.
+    async fn remove(
+        &self,
+        operation: &mut Operation<'_>,
+        attachments: Vec<Attachment>,
+    ) -> Result<(), TableError> {
+        let _removing = self.removing.lock().await;
+        self.write(operation, StateChange::Remove, attachments).await?;
+
+        let next = self.tables.node().platform().random();
+        let takeover = || self.database.store.take_over(&self.key, None, next);
+        let _ = operation.insist(Purpose::Takeover, takeover).await;
+        self.owner.store(next, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -90,7 +93,8 @@ impl Record for InDatabase {
             tables.check_moved(&key.kind).await?;
             let operation = &mut database.begin();
             let mut decode = |state: Option<&StoredState>| {
-                state.map(|it| decode(&it.bytes, it.form)).transpose()
+                let state = state.filter(|state| !is_blank(&state.bytes, state.form));
+                state.map(|state| decode(&state.bytes, state.form)).transpose()
             };
             // This write also keeps an earlier one that is in doubt from being applied after the read.
             if self.write_count.load(Ordering::Relaxed) > 0 {
@@ -108,8 +112,9 @@ impl Record for InDatabase {
             }
             self.owner.store(owner, Ordering::Relaxed);
             self.has_taken_over.store(true, Ordering::Relaxed);
-            self.vacancy.lock().next_owner = None;
-            Ok(decode(loaded.state.as_ref())?.is_some())
+            let has_state = decode(loaded.state.as_ref())?.is_some();
+            self.is_blank.store(loaded.state.is_some() && !has_state, Ordering::Relaxed);
+            Ok(has_state)
         })
     }
 
@@ -117,15 +122,16 @@ impl Record for InDatabase {
         Box::pin(async move {
             let ((), Detached { change, attachments, .. }) = self.tables.run_detached(body)?;
             let operation = &mut self.database.begin();
-            self.fill_vacancy(operation).await?;
-            if matches!(change, Some(StateChange::Remove)) {
-                let vacancy = &mut *self.vacancy.lock();
-                vacancy.removals += 1;
-                vacancy.next_owner = Some(self.tables.node().platform().random());
-            }
-            self.write(operation, change.unwrap_or(StateChange::Keep), attachments).await?;
-            // If this fails, the next commit tries again.
-            let _ = self.fill_vacancy(operation).await;
+            let change = change.unwrap_or(StateChange::Keep);
+            let was_blank = self.is_blank.swap(false, Ordering::Relaxed);
+            let leaves_blank = match &change {
+                StateChange::Save(state) => is_blank(&state.bytes, state.form),
+                StateChange::Keep | StateChange::RemoveIfEmpty => was_blank,
+                StateChange::Remove => return self.remove(operation, attachments).await,
+            };
+
+            self.write(operation, change, attachments).await?;
+            self.is_blank.store(leaves_blank, Ordering::Relaxed);
             Ok(())
         })
     }
@@ -139,19 +145,21 @@ impl Record for InDatabase {
         }
     }
 
+    fn clear_state(&self, tx: &mut Tx<'_>) {
+        self.set_state(tx, Some(&blank()));
+    }
+
     fn owner(&self) -> Answer<'_, Owner> {
         Box::pin(async {
             loop {
-                let vacancy = *self.vacancy.lock();
                 let before = self.owner.load(Ordering::Relaxed);
                 let owner = self.database.owner(self.tables.node(), self.key.clone()).await?;
-                let own = [before, self.owner.load(Ordering::Relaxed)];
-                if owner.is_some_and(|it| own.contains(&it))
-                    || vacancy.next_owner.is_some_and(|next| owner.is_none_or(|it| it == next))
-                {
+                if owner == Some(before) {
                     return Ok(Owner::This);
                 }
-                if self.vacancy.lock().removals == vacancy.removals {
+
+                let _removing = self.removing.lock().await;
+                if self.owner.load(Ordering::Relaxed) == before {
                     return Ok(Owner::Other);
                 }
             }
@@ -164,7 +172,9 @@ impl Record for InDatabase {
 
     fn remove_if_empty(&self) -> Answer<'_, ()> {
         Box::pin(async {
-            self.write(&mut self.database.begin(), StateChange::RemoveIfEmpty, Vec::new()).await
+            let is_blank = self.is_blank.load(Ordering::Relaxed);
+            let change = if is_blank { StateChange::Remove } else { StateChange::RemoveIfEmpty };
+            self.write(&mut self.database.begin(), change, Vec::new()).await
         })
     }
 

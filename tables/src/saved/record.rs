@@ -29,6 +29,12 @@ pub(super) trait Record: Send + Sync {
     /// Sets or removes the state within [`Record::commit`]. The instance stays the owner.
     fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>);
 
+    /// Removes the state of a durable actor within [`Record::commit`]. The record is never without its owner, so the commit can
+    /// be repeated.
+    fn clear_state(&self, tx: &mut Tx<'_>) {
+        self.set_state(tx, None);
+    }
+
     /// Reads the owner as of a moment after this call.
     fn owner(&self) -> Answer<'_, Owner>;
 

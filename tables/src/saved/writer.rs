@@ -259,6 +259,7 @@ impl Instance {
         let mut body = |tx: &mut Tx<'_>| {
             match &commit.state {
                 Some(StateWrite::Save(state)) => self.record.set_state(tx, Some(state)),
+                Some(StateWrite::Remove) if self.traits.is_durable => self.record.clear_state(tx),
                 Some(StateWrite::Remove) => self.record.set_state(tx, None),
                 None => {}
             }

@@ -74,6 +74,21 @@ impl QueueStore for QueueInTables {
         self.transaction(move |tx| self.rows.status(tx, id))
     }
 
+    fn job_unless_replaced(&self, id: JobId) -> Option<Answer<'_, Option<Status>>> {
+        Some(Box::pin(async move {
+            let read = self.transaction(move |tx| {
+                let Some(status) = self.rows.status(tx, id)? else { return Ok(None) };
+                if let Some(key) = self.rows.options(tx, id)?.key
+                    && self.rows.holder(tx, &key)? != Some(id)
+                {
+                    return Ok(None);
+                }
+                Ok(Some(status))
+            });
+            read.await
+        }))
+    }
+
     fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>> {
         self.transaction(move |tx| self.rows.dead_jobs(tx, count))
     }

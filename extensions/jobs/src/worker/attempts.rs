@@ -186,7 +186,9 @@ impl Attempts {
 
     pub(super) fn stop(&mut self, attempt: AttemptId) {
         if let Some(running) = self.running.get_mut(&attempt) {
-            running.keep_running = None;
+            if !running.shared.state.lock().outlasts_cancellation {
+                running.keep_running = None;
+            }
         } else if let Some(index) =
             self.prefetched.iter().position(|it| it.assignment.attempt == attempt)
         {

@@ -420,6 +420,13 @@ impl<A: Actor> Cx<A> {
         self.common.has_next()
     }
 
+    /// Makes metrics and reports name the method of a message that the running handler has unpacked.
+    #[doc(hidden)]
+    pub fn note_method(&self, message: &A::Message) {
+        self.cell.activity.finish();
+        self.cell.activity.begin(A::method_index(message));
+    }
+
     /// Cancels the tasks, streams, timers and events of a handler that is rolled back.
     #[doc(hidden)]
     pub fn undo_effects(&self, effects: Effects) {

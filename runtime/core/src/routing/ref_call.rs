@@ -47,17 +47,26 @@ pub struct RefCall<A: Actor, R> {
     message: A::Message,
     decode: DecodeReply<R>,
     timeout: Duration,
+    /// See [`RefCall::counted_as`].
+    counted_as: Option<u16>,
 }
 
 impl<A: Actor, R> RefCall<A, R> {
     pub(super) fn new(target: Target, message: A::Message, decode: DecodeReply<R>) -> Self {
         let timeout = if target.has_deadline() { REF_TIMEOUT_DEFAULT } else { NO_DEADLINE };
-        Self { target, message, decode, timeout }
+        Self { target, message, decode, timeout, counted_as: None }
     }
 
     /// Sets how long to wait for the reply, 10 s by default. The time includes any wait for the actor to start or move.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout.min(CALL_TIMEOUT_MAX);
+        self
+    }
+
+    /// Makes metrics and reports name the method with this index, whose message this call carries.
+    #[doc(hidden)]
+    pub fn counted_as(mut self, method: usize) -> Self {
+        self.counted_as = u16::try_from(method).ok();
         self
     }
 
@@ -83,7 +92,18 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     }
 
     async fn run(self) -> Result<R, RefError> {
-        let Self { target, message, decode, timeout } = self;
+        let Self { target, message, decode, timeout, counted_as } = self;
+        if A::IS_DURABLE
+            && let Some(detour) = target.detour()
+        {
+            let answer = detour.call(&message, timeout);
+            if let Some(reply) = answer.await? {
+                return Ok(*reply
+                    .downcast()
+                    .unwrap_or_else(|_| unreachable!("a method has one type of reply")));
+            }
+        }
+
         let watch = (!target.has_deadline()).then(Box::default);
         let mut call = TypedCall {
             message: Typed::<A>::new(message),
@@ -92,7 +112,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             reply: None,
             watch,
         };
-        follow(&target, &mut call, timeout).await?;
+        follow(&target, &mut call, timeout, counted_as).await?;
         call.reply.ok_or(RefError::Call(CallError::NoProc))
     }
 }
@@ -188,8 +208,10 @@ async fn follow(
     target: &Target,
     call: &mut dyn AnyCall,
     timeout: Duration,
+    counted_as: Option<u16>,
 ) -> Result<(), RefError> {
-    let method = call.message().called();
+    let called = call.message().called();
+    let method = counted_as.map_or(called, |index| called.with_index(index.into()));
     let router = target.router(call.message().actor_type()).inspect_err(|error| {
         if let Some(node) = target.node() {
             method.report_failure(node, target, Failure { kind: error.kind(), why: error });
@@ -198,7 +220,7 @@ async fn follow(
     let sample = method.sample(&router.context.timings);
     let mut outcome = Outcome { router, method, sample, is_known: false };
     let find_max = if target.has_deadline() { timeout } else { timeout.min(REF_TIMEOUT_DEFAULT) };
-    let answer = send(router, call, method, timeout, find_max).await;
+    let answer = send(router, call, called, timeout, find_max).await;
     outcome.is_known = true;
     match &answer {
         Ok(()) => {}

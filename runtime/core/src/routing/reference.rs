@@ -4,11 +4,12 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::address::{Address, Space, bad_address};
+use super::detour::Detour;
 use super::error::RefError;
 use super::locator::Namespace;
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
@@ -122,8 +123,16 @@ enum Place {
     Bound(Address),
     /// See [`Ref::without_deadline`].
     WithoutDeadline(Address),
+    /// See [`Ref::with_detour`].
+    Diverted(Arc<Diverted>),
     /// The `Ref` was decoded outside of a node.
     Unbound(Arc<(Space, String)>),
+}
+
+#[derive(Debug)]
+struct Diverted {
+    target: Target,
+    detour: Weak<dyn Detour>,
 }
 
 /// The encoding of a [`Ref`].
@@ -197,6 +206,7 @@ impl Target {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 Some(&address.context().node)
             }
+            Place::Diverted(diverted) => diverted.target.node(),
             Place::Unbound(_) => None,
         }
     }
@@ -204,6 +214,7 @@ impl Target {
     pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => address.router(actor),
+            Place::Diverted(diverted) => diverted.target.router(actor),
             Place::Unbound(_) => Err(RefError::BadAddress(format!(
                 "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
                  With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
@@ -212,7 +223,12 @@ impl Target {
     }
 
     pub(super) const fn has_deadline(&self) -> bool {
-        !matches!(self.0, Place::WithoutDeadline(_))
+        !matches!(self.0, Place::WithoutDeadline(_) | Place::Diverted(_))
+    }
+
+    pub(super) fn detour(&self) -> Option<Arc<dyn Detour>> {
+        let Place::Diverted(diverted) = &self.0 else { return None };
+        diverted.detour.upgrade()
     }
 
     fn parts(&self) -> (&Space, &str) {
@@ -220,6 +236,7 @@ impl Target {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 (&address.context().space, address.key())
             }
+            Place::Diverted(diverted) => diverted.target.parts(),
             Place::Unbound(parts) => (&parts.0, &parts.1),
         }
     }
@@ -258,6 +275,14 @@ impl<A: Referable> Ref<A> {
         let Ok(router) = address.router(ActorType::of::<A>()) else { return Some(this) };
         let has_host = router.context.locator.has_candidates(&router.key);
         has_host.then(|| Self::of(Target(Place::WithoutDeadline(address.clone()))))
+    }
+
+    /// Returns a `Ref` to a durable actor whose calls take a detour for as long as that exists. They have no deadline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_detour(this: &Self, detour: Weak<dyn Detour>) -> Self {
+        let target = this.target().clone();
+        Self::of(Target(Place::Diverted(Arc::new(Diverted { target, detour }))))
     }
 
     /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary.

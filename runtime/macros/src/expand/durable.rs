@@ -19,6 +19,11 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
     quote! {
         const IS_DURABLE: bool = true;
 
+        #[inline]
+        fn durable_codec() -> ::core::option::Option<::std::boxed::Box<dyn ::core::any::Any>> {
+            ::core::option::Option::Some(::std::boxed::Box::new(#durable::generated::Codec::of::<Self>()))
+        }
+
         fn host_task(
             __starlings_node: &#rt::Node,
             __starlings_kind: &str,
@@ -113,11 +118,12 @@ pub(super) fn impls(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Generates `encode_stored`, `decode_stored` and `apply`. Stored arguments always have their names.
+/// Generates `encode_stored`, `decode_stored`, `decode_stored_reply` and `apply`. Stored arguments always have their names.
 fn codecs(actor: &Actor) -> TokenStream {
     let (rt, message, cx) = (&actor.options.runtime, message_ident(actor), context());
     let [out, payload] = ["out", "payload"].map(hygienic_ident);
     let (mut encodes, mut decodes, mut applies) = (Vec::new(), Vec::new(), Vec::new());
+    let (durable, mut replies) = (actor.options.durable(), Vec::new());
     for method in methods(actor) {
         let function = &method.function;
         let (variant, name, made) = (variant(function), name_of(function), made(actor, method));
@@ -132,15 +138,27 @@ fn codecs(actor: &Actor) -> TokenStream {
         }));
         let run = if let Kind::Call(reply) = &method.kind {
             let call = invoke(function);
-            let append = codec::wire_call(rt, reply, &quote!(append_evolving(&#call, "", #out)?));
-            quote!(#append;)
+            let take = codec::wire_call(rt, reply, &quote!(take_evolving(&mut #payload)?));
+            replies.push(quote!(#name => ::std::boxed::Box::new(#take),));
+            let append = codec::wire_call(
+                rt,
+                reply,
+                &quote!(append_evolving(&__starlings_value, "", #out)?),
+            );
+            quote! {
+                let __starlings_value: #reply = #call;
+                #append;
+                #durable::generated::Replied(&__starlings_value).is_error_reply()
+            }
         } else {
-            without_caller(actor, function)
+            let run = without_caller(actor, function);
+            quote!(#run; false)
         };
         applies.push(quote!(#message::#variant { #(#owned,)* .. } => { #run }));
     }
     let result = |ok| quote!(::core::result::Result<#ok, #rt::WireError>);
     let (unit, decoded) = (result(quote!(())), result(quote!(Self::Message)));
+    let (is_err, boxed) = (result(quote!(bool)), result(quote!(#rt::service::BoxedReply)));
     let other = quote!(_ => return ::core::result::Result::Err(#rt::WireError::WontImplement));
     quote! {
         fn encode_stored(__starlings_message: &Self::Message, #out: &mut #rt::Envelope) -> #unit {
@@ -152,9 +170,15 @@ fn codecs(actor: &Actor) -> TokenStream {
             ::core::result::Result::Ok(match __starlings_method { #(#decodes)* #other })
         }
 
-        fn apply(&mut self, __starlings_message: Self::Message, #cx: &mut #rt::Cx<Self>, #out: &mut #rt::Envelope) -> #unit {
-            match __starlings_message { #(#applies)* #other }
-            ::core::result::Result::Ok(())
+        #[inline]
+        fn decode_stored_reply(__starlings_method: &str, mut #payload: &[u8]) -> #boxed {
+            let __starlings_value: #rt::service::BoxedReply = match __starlings_method { #(#replies)* #other };
+            ::core::result::Result::Ok(__starlings_value)
+        }
+
+        fn apply(&mut self, __starlings_message: Self::Message, #cx: &mut #rt::Cx<Self>, #out: &mut #rt::Envelope) -> #is_err {
+            use #durable::generated::PlainReply as _;
+            ::core::result::Result::Ok(match __starlings_message { #(#applies)* #other })
         }
     }
 }

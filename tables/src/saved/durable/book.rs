@@ -12,7 +12,7 @@ use super::courier::Receiver;
 use super::ledger::{Address, Ledger};
 use super::markers::Marker;
 use super::record::join;
-use super::wire::{Message, encode};
+use super::wire::{Message, Ticket, encode};
 use crate::saved::commit::{Change, StateWrite};
 use crate::saved::instance::{Instance, State};
 use crate::transaction::Encoded;
@@ -36,6 +36,8 @@ pub(in crate::saved) struct Book {
     /// The bytes of the jobs that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
+    /// One is enough, because an actor gets its reminders one at a time.
+    pub(super) ticket: Option<Ticket>,
     pub(super) marker: Marker,
     pub(super) receivers: &'static [Receiver],
 }
@@ -47,6 +49,10 @@ pub(super) struct Staged {
     pub(super) changes: Vec<Change>,
     pub(super) changes_bytes: usize,
     pub(super) clears: bool,
+    /// Ends the reminder that is being handled, if the turn commits anything.
+    pub(super) ending: Option<Change>,
+    /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
+    pub(super) has_effects: bool,
 }
 
 impl Book {

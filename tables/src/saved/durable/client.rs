@@ -93,9 +93,11 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
             let unbound =
                 || RefError::BadAddress(format!("call `bind` on the `Ref` to {to} first"));
             let node = to.node().ok_or_else(unbound)?.clone();
+            let method = A::method_index(&message);
             let message = encode_message::<A>(&node, &{ message }).map_err(DurableError::Failed)?;
             let request = encode(&Request::Call { request_id, message });
-            match Response::decode(&A::request(to, request.into()).timeout(timeout).await?) {
+            let call = A::request(to, request.into()).counted_as(method).timeout(timeout);
+            match Response::decode(&call.await?) {
                 Response::Reply(reply) => {
                     let reply = node.decode_with(|| R::take_evolving(&mut &*reply));
                     Ok(reply.map_err(|why| RefError::Call(CallError::BadMessage(why)))?)
@@ -104,6 +106,8 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
                 Response::Refused(why) => Err(DurableError::Failed(why)),
                 Response::Full
                 | Response::Done
+                | Response::Ended(_)
+                | Response::NoTicket
                 | Response::Applied { .. }
                 | Response::Stale { .. } => Err(DurableError::Full),
             }

@@ -97,7 +97,13 @@ impl Instance {
                     continue;
                 }
                 Ok(Response::Refused(why)) => (why, true),
-                Ok(Response::Full | Response::Reply(_) | Response::RequestIdReused) => (
+                Ok(
+                    Response::Full
+                    | Response::Reply(_)
+                    | Response::RequestIdReused
+                    | Response::Ended(_)
+                    | Response::NoTicket,
+                ) => (
                     "the receiver has too many senders, or its own outbox is full".to_owned(),
                     false,
                 ),

@@ -46,3 +46,12 @@ pub(crate) fn join(state: Option<&Encoded>, ledger: &[u8]) -> Option<Encoded> {
     let is_named = state.is_none_or(|(_, form)| *form == NAMED_FORM);
     Some((bytes, if is_named { NAMED_WITH_LEDGER } else { POSITIONAL_WITH_LEDGER }))
 }
+
+/// The value with neither a state nor a ledger.
+pub(crate) fn blank() -> Encoded {
+    (encode(&None::<()>), NAMED_WITH_LEDGER)
+}
+
+pub(crate) fn is_blank(bytes: &[u8], form: Form) -> bool {
+    matches!(split(bytes, form), Parts { state: None, ledger: [] })
+}

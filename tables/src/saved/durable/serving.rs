@@ -1,4 +1,4 @@
-//! The hidden method of a durable actor, through which durable sends and idempotent calls arrive.
+//! The hidden method of a durable actor, through which durable sends, idempotent calls and reminders arrive.
 //!
 //! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
 
@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Durable;
 use super::ledger::{Answer, Receipt};
+use super::reminders::remind;
 use super::turn::{end_turn, instance_of};
 use super::wire::{LineId, Message, Request, Response, encode};
 
@@ -43,6 +44,11 @@ pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx:
         Ok(Request::Repair { line, number, discards }) => {
             done_if(instance.change_ledger(|ledger| ledger.repair(line, number, discards)))
         }
+        Ok(Request::Watch(ticket)) => instance.watch(ticket),
+        Ok(Request::Remind { ticket, occurrence, message }) => {
+            remind(actor, cx, ticket, &occurrence, message.as_ref())
+                .unwrap_or_else(|refusal| refusal)
+        }
         Err(_) => Response::Refused("the request is that of a later release".to_owned()),
     };
     reply.send(encode(&response).into());
@@ -60,7 +66,7 @@ fn deliver<A: Durable>(
     let mark = instance.state.lock().book().ledger.admit(line, stamp)?;
     let mut through = mark;
     for (number, message) in (first..=u64::MAX).zip(messages).filter(|(number, _)| *number > mark) {
-        match apply(actor, cx, message, &mut |_| Receipt::Mark(line, number)) {
+        match apply(actor, cx, message, &mut |_, _| Receipt::Mark(line, number)) {
             Ok(_) => through = number,
             Err(refusal) if through < first => return Err(refusal),
             // The sender's next request meets the failure again.
@@ -84,7 +90,7 @@ fn call<A: Durable>(
     let (digest, now) = (digest(message), instance.wall_clock_ms());
     let known = instance.state.lock().book().ledger.recall(&request_id, digest, now);
     known.map_or(Ok(()), Err)?;
-    apply(actor, cx, message, &mut |reply| {
+    apply(actor, cx, message, &mut |reply, _| {
         Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, at: 0 })
     })
 }
@@ -102,11 +108,13 @@ fn digest(Message { method, arguments }: &Message) -> u64 {
 }
 
 /// Runs one turn, and returns its reply. A panic does not make the actor exit, so a poison message uses up no restarts.
-fn apply<A: Durable>(
+///
+/// `receipt` gets the reply, and whether that is an `Err`.
+pub(super) fn apply<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
     Message { method, arguments }: &Message,
-    receipt: &mut dyn FnMut(Bytes) -> Receipt,
+    receipt: &mut dyn FnMut(Bytes, bool) -> Receipt,
 ) -> Result<Bytes, Response> {
     let node = cx.node().clone();
     let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
@@ -115,11 +123,20 @@ fn apply<A: Durable>(
     }
     let message = node.decode_with(|| A::decode_stored(method, arguments));
     let message = message.map_err(|why| refused(&why))?;
+    cx.note_method(&message);
+
     let turn = HoldingEffects::begin();
-    let reply = catch_handler(&node, A::NAME, || encode_with(|out| actor.apply(message, cx, out)));
+    let mut is_err = false;
+    let reply = catch_handler(&node, A::NAME, || {
+        encode_with(|out| {
+            is_err = actor.apply(message, cx, out)?;
+            Ok(())
+        })
+    });
     let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
     let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
-    match end_turn(turn, actor, cx, true, reply.clone().map(receipt)).and(reply) {
+    let receipt = reply.clone().map(|reply| receipt(reply, is_err));
+    match end_turn(turn, actor, cx, true, receipt).and(reply) {
         Ok(reply) => Ok(reply),
         Err(CallError::Overloaded) => Err(Response::Full),
         Err(CallError::BadMessage(why)) => Err(refused(&why)),

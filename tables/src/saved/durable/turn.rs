@@ -74,7 +74,8 @@ pub fn end_turn<A: Durable>(
 ) -> Result<(), CallError> {
     let mut effects = turn.finish();
     let instance = instance_of(cx);
-    let staged = std::mem::take(&mut instance.state.lock().book().staged);
+    let mut staged = std::mem::take(&mut instance.state.lock().book().staged);
+    staged.has_effects = !effects.actions.is_empty();
     let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
     let outcome = receipt.and_then(|receipt| {
         effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
@@ -111,10 +112,10 @@ fn call_error(error: TableError) -> CallError {
 
 impl Instance {
     /// `encoded` is the state, unless the handler cannot have changed it.
-    fn commit_turn(
+    pub(super) fn commit_turn(
         self: &Arc<Self>,
         encoded: Option<Encoded>,
-        Staged { sends, changes, changes_bytes, clears }: Staged,
+        Staged { sends, mut changes, changes_bytes, clears, ending, has_effects }: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
         let has_output = !sends.is_empty() || !changes.is_empty();
@@ -123,13 +124,15 @@ impl Instance {
             let book = state.book();
             (encoded.filter(|it| it != book.current()), clears && book.state.is_some())
         };
-        let has_receipt = !matches!(receipt, Receipt::None | Receipt::Reply);
+        let has_receipt =
+            !matches!(receipt, Receipt::None | Receipt::Reply) || (has_effects && ending.is_some());
         if encoded.is_none() && !is_cleared && !has_output && !has_receipt {
             return Ok(());
         }
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
+        changes.extend(ending);
         let (mut opened, now) = (Ok(Vec::new()), self.wall_clock_ms());
         let open = &mut || (self.tables.node().platform().random(), now);
         let added = self.add_to_commit(|state| {

@@ -27,6 +27,36 @@ pub(super) enum Request {
     Wake { marker: u64 },
     /// Retry or discard the message with this number, if it is the first of its line.
     Repair { line: LineId, number: u64, discards: bool },
+    /// Keep this ticket until a handler changes its reminder.
+    Watch(Ticket),
+    /// If the ticket is still kept, apply this message and end the reminder. Without a message, only end it.
+    Remind { ticket: u64, occurrence: Occurrence, message: Option<Message> },
+}
+
+/// Shows that an instance has not changed a [reminder](super::reminders) since a worker has read its job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Ticket {
+    /// It is random.
+    pub(super) id: u64,
+    pub(super) reminder: ReminderId,
+}
+
+/// The two ways in which a handler can refer to a reminder.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReminderId {
+    /// Its name.
+    pub name: String,
+    /// The id of its job.
+    pub job: [u8; 16],
+}
+
+/// What an actor needs to know of a reminder that is due.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Occurrence {
+    /// How many earlier occurrences were not delivered.
+    pub missed: u64,
+    /// The encoded job of the next occurrence, if the reminder is periodic.
+    pub successor: Option<Bytes>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +76,10 @@ pub(super) enum Response {
     Refused(String),
     Reply(Bytes),
     RequestIdReused,
+    /// The reply of a handler whose commit has ended the reminder.
+    Ended(Bytes),
+    /// The instance does not have the ticket, and has done nothing.
+    NoTicket,
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

@@ -106,6 +106,11 @@ impl CalledMethod {
         Self { timings: Node::timings_of::<A>, index: A::method_index(message) }
     }
 
+    /// Another method of the same actor type.
+    pub(crate) const fn with_index(self, index: usize) -> Self {
+        Self { index, ..self }
+    }
+
     /// Returns the method's name.
     pub(crate) fn name(self, node: &Node) -> Option<&'static str> {
         (self.timings)(node).get(self.index).map(|method| method.name)

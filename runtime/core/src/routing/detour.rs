@@ -1,0 +1,21 @@
+//! Lets a service carry the calls that a program makes through a [`Ref`](crate::Ref), as the delivery of a reminder does.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::error::RefError;
+use crate::remote::carrier::BoxFuture;
+
+/// A reply of any type.
+pub type BoxedReply = Box<dyn Any + Send>;
+
+/// Another way for calls to reach a durable actor.
+pub trait Detour: Send + Sync {
+    /// Carries a message of the actor, and returns the reply. After `None`, the caller sends the message in the usual way.
+    fn call(
+        self: Arc<Self>,
+        message: &dyn Any,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Option<BoxedReply>, RefError>>;
+}

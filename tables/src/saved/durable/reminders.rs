@@ -1,0 +1,107 @@
+//! The actor's side of a reminder: the commit of its handler also ends its job.
+//!
+//! A handler cannot wait for a read, so the [worker](super::reminding) reads the job. It first leaves a [`Ticket`] with the instance.
+//! The answer passes the output gate, so the read sees every earlier commit, and any later change of the reminder revokes the ticket.
+//!
+//! Invariant: a handler runs only for a job that no commit of its actor has ended, cancelled or replaced.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use starlings_runtime::Cx;
+use tokio::sync::oneshot;
+
+use super::Durable;
+use super::book::Staged;
+use super::ledger::Receipt;
+use super::serving::apply;
+use super::turn::instance_of;
+use super::wire::{Message, Occurrence, ReminderId, Response, Ticket};
+use crate::error::TableError;
+use crate::saved::commit::Change;
+use crate::saved::instance::Instance;
+use crate::transaction::Tx;
+
+thread_local! {
+    static MISSED: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The extension of a node that ends the job of a reminder, and adds its [successor](Occurrence::successor).
+#[derive(Debug)]
+pub struct EndReminder(pub End);
+
+type End = fn(&mut Tx<'_>, &ReminderId, Option<&[u8]>) -> Result<(), TableError>;
+
+/// Returns [`Occurrence::missed`] for the message that this thread is decoding. A `Reminder` cannot carry the number itself, because
+/// its schema is part of its handler's key.
+#[must_use]
+pub fn missed_occurrences() -> u64 {
+    MISSED.get()
+}
+
+/// Revokes the instance's ticket if the running handler changes its reminder. After a rollback, the worker only has to ask again.
+pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl FnOnce(&ReminderId) -> bool) {
+    instance_of(cx).state.lock().book().ticket.take_if(|ticket| is_changed(&ticket.reminder));
+}
+
+/// Runs the handler of a reminder. A handler that has no effect leaves the job alone, because it may only be a query before the
+/// call that counts.
+pub(super) fn remind<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    ticket: u64,
+    occurrence: &Occurrence,
+    message: Option<&Message>,
+) -> Result<Response, Response> {
+    let instance = instance_of(cx);
+    let kept = instance.state.lock().book().ticket.clone();
+    let Ticket { reminder, .. } =
+        kept.filter(|kept| kept.id == ticket).ok_or(Response::NoTicket)?;
+    let Some(message) = message else { return Ok(instance.end_reminder(reminder, occurrence)) };
+
+    let commits_before = instance.state.lock().output.persisted();
+    let mut has_succeeded = false;
+    MISSED.set(occurrence.missed);
+    let reply = apply(actor, cx, message, &mut |_, is_err| {
+        has_succeeded = !is_err;
+        if has_succeeded {
+            let ending = instance.take_ending(reminder.clone(), occurrence);
+            instance.state.lock().book().staged.ending = ending;
+        }
+        Receipt::Reply
+    });
+    MISSED.set(0);
+
+    let has_committed = instance.state.lock().output.persisted() > commits_before;
+    reply.map(if has_succeeded && has_committed { Response::Ended } else { Response::Reply })
+}
+
+impl Instance {
+    pub(super) fn watch(&self, ticket: Ticket) -> Response {
+        if self.tables.node().find_extension::<EndReminder>().is_none() {
+            return Response::Refused("the actor's node must run `Reminders`".to_owned());
+        }
+
+        self.state.lock().book().ticket = Some(ticket);
+        Response::Done
+    }
+
+    fn end_reminder(self: &Arc<Self>, reminder: ReminderId, occurrence: &Occurrence) -> Response {
+        let ending = self.take_ending(reminder, occurrence);
+        let staged = Staged { ending, has_effects: true, ..Staged::default() };
+        match self.commit_turn(None, staged, Receipt::Reply) {
+            Ok(()) => Response::Ended(Bytes::new()),
+            Err(error) => Response::Refused(error.to_string()),
+        }
+    }
+
+    /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
+    fn take_ending(&self, reminder: ReminderId, occurrence: &Occurrence) -> Option<Change> {
+        let end = self.tables.node().find_extension::<EndReminder>()?.0;
+        let is_revoked = self.state.lock().book().ticket.take().is_none();
+        let successor = if is_revoked { None } else { occurrence.successor.clone() };
+        let apply = move |tx: &mut Tx<'_>| end(tx, &reminder, successor.as_deref());
+        Some(Change { apply: Box::new(apply), caller: oneshot::channel().0 })
+    }
+}
