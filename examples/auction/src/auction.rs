@@ -59,7 +59,7 @@ impl Auction {
         Ok(self.lot(cx)?.bids.clone())
     }
 
-    /// Handles the reminder `close`. A reminder can arrive twice, so a closed auction ignores it.
+    /// Handles the reminder `close`.
     #[call]
     fn close(&mut self, cx: &mut Cx<Self>) -> Result<(), AuctionError> {
         let Some(lot) = self.0.as_mut().filter(|lot| !lot.is_closed) else { return Ok(()) };

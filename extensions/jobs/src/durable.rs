@@ -60,7 +60,7 @@ fn add<A: Durable>(cx: &Cx<A>, queue: &QueueHandle, change: Change) -> Result<()
         add_change(cx, 0, move |tx| store.change_within(tx, &cancel).map(drop));
     }
     add_change(cx, CHANGE_BYTES + bytes, move |tx| store.change_within(tx, &change).map(drop));
-    revoke_ticket(cx, |reminder| target.is_some_and(|target| refers_to(&target, reminder)));
+    revoke_ticket(cx, |reminder| target.as_ref().is_some_and(|target| refers_to(target, reminder)));
 
     if is_in_database(&node) {
         after_commit(move || crate::queue::wake(&node, &name));

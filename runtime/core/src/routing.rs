@@ -10,6 +10,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `reference`, `ref_call`, `error` | [`Ref`](crate::Ref), its calls and their errors |
+//! | `detour` | another way for the calls of one `Ref` |
 //! | `address` | the routers of a node, by kind and key |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
 //! | `local` | the locators of local names and of supervised children |

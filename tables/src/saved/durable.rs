@@ -171,7 +171,7 @@ pub trait DurableCx<A> {
     /// Returns this actor's key, or its cluster name.
     fn key(&self) -> String;
 
-    /// Deletes the stored state when this handler commits. The actor continues with its first state.
+    /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
     /// Messages in the outbox are still delivered. An actor that has received a durable send or an idempotent call keeps a
     /// record with which it recognizes repeats, including the remembered replies. [`SavedStates`](crate::SavedStates) does not list it.

@@ -7,9 +7,9 @@ use starlings::prelude::*;
 use starlings_jobs::prelude::*;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::Fallible;
 use crate::company::Company;
 use crate::history::{Action, Answer, History, RequestId};
+use crate::{Fallible, payments};
 
 const QUEUE: &str = "chores";
 const KIND: &str = "alarms";
@@ -148,7 +148,11 @@ pub(crate) fn children(node: &Node, company: &Company) -> ChildSpec {
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).limit(LIMIT).into_child())
         .child(Worker::of(QUEUE).job(chore).slots(4).into_child())
-        .child(Reminders::new().deliver(|alarm: Ref<Alarm>, it| alarm.due(it)).into_child())
+        .child(
+            payments::reminders(company)
+                .deliver(|alarm: Ref<Alarm>, it| alarm.due(it))
+                .into_child(),
+        )
         .child(Keyed::<Alarm>::by(|_| ()).shards(16).idle(company.plan.idle).into_child(KIND))
         .into_child("jobs")
 }

@@ -78,7 +78,7 @@ fn send(node: &Node, company: &Company, action: Action) {
             Action::Credit(book) => accounts::credit(&client, history, id, book),
             Action::Read(book) => accounts::read(&client, &company, book).await,
             Action::Transfer { from, to } => bank::transfer(&client, id, from, to).await,
-            Action::Pay { from, to } => payments::pay(&client, id, from, to).await,
+            Action::Pay { from, to } => payments::pay(&client, &company, id, from, to).await,
             Action::Count(counter) => counters::count(&client, history, counter).await,
             Action::Audit => bank::audit(&client, history).await,
             Action::Lock => locks::hold(&client, history).await,

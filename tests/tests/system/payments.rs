@@ -1,12 +1,14 @@
 //! A bank of durable accounts, whose clients retry their transfers with an idempotency key.
 //!
 //! Each account lists the requests that it has paid and received. So the stored states show whether a transfer was lost or doubled.
+//! Some transfers are paid by a reminder. Others close the account, which hands its books to the payee; the next message reopens it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
+use starlings_jobs::prelude::*;
 
 use crate::Fallible;
 use crate::company::Company;
@@ -26,6 +28,14 @@ struct Account {
     received: Vec<RequestId>,
 }
 
+/// The value of a reminder.
+#[derive(Serialize, Deserialize)]
+struct Order {
+    id: RequestId,
+    to: Ref<Account>,
+    amount: i64,
+}
+
 #[actor(name = "company.account", durable = true)]
 impl Account {
     #[call]
@@ -33,6 +43,35 @@ impl Account {
         self.balance -= amount;
         self.paid.push(id);
         cx.send(&to).receive(id, amount);
+    }
+
+    #[call]
+    fn pay_later(&self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {
+        let delay = Duration::from_secs(id as u64 % 5);
+        cx.enqueue(cx.remind(&id.to_string(), delay, &Order { id, to, amount }));
+    }
+
+    #[call]
+    fn due(&mut self, reminder: Reminder, cx: &mut Cx<Self>) {
+        let Order { id, to, amount } = reminder.read().unwrap();
+        self.pay(id, to.bind(cx.node()), amount, cx);
+    }
+
+    #[call]
+    fn pay_and_close(&mut self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {
+        self.pay(id, to.clone(), amount, cx);
+        cx.send(&to).inherit(std::mem::take(self));
+        cx.clear_state();
+        if id.is_multiple_of(2) {
+            cx.passivate();
+        }
+    }
+
+    #[cast]
+    fn inherit(&mut self, closed: Self) {
+        self.balance += closed.balance;
+        self.paid.extend(closed.paid);
+        self.received.extend(closed.received);
     }
 
     #[cast]
@@ -46,11 +85,29 @@ pub(crate) fn kind(company: &Company) -> ChildSpec {
     Keyed::<Account>::default().shards(32).idle(company.plan.idle).into_child(KIND)
 }
 
-pub(crate) async fn pay(node: &Node, id: RequestId, from: u32, to: u32) -> Answer {
+/// The simulated database holds no jobs, so accounts have reminders only on the tables.
+pub(crate) fn reminders(company: &Company) -> Reminders {
+    if company.plan.has_database {
+        return Reminders::new();
+    }
+    Reminders::new().deliver(|account: Ref<Account>, reminder| account.due(reminder))
+}
+
+pub(crate) async fn pay(
+    node: &Node,
+    company: &Company,
+    id: RequestId,
+    from: u32,
+    to: u32,
+) -> Answer {
     let [from, to] = [from, to].map(|key| node.keyed::<Account>(KIND).get(key.to_string()));
     for _ in 0..ATTEMPTS {
-        let call = from.pay(id, to.clone(), id as i64).timeout(TIMEOUT);
-        match call.idempotency_key(&id.to_string()).await {
+        let call = match id % 7 {
+            0 => from.pay_and_close(id, to.clone(), id as i64),
+            1..=3 if !company.plan.has_database => from.pay_later(id, to.clone(), id as i64),
+            _ => from.pay(id, to.clone(), id as i64),
+        };
+        match call.timeout(TIMEOUT).idempotency_key(&id.to_string()).await {
             Ok(()) => return Answer::Done,
             Err(error) => assert!(error.is_retry_safe(), "request {id}: {error}"),
         }

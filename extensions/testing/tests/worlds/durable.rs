@@ -1,7 +1,9 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
+mod clearing;
 mod jobs;
 mod poison;
+mod reminders;
 mod requests;
 mod sends;
 mod states;

@@ -36,8 +36,8 @@ pub(in crate::saved) struct Book {
     /// The bytes of the jobs that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
-    /// One is enough, because an actor gets its reminders one at a time.
-    pub(super) ticket: Option<Ticket>,
+    /// Oldest first, and at most one for each job.
+    pub(super) tickets: Vec<Ticket>,
     pub(super) marker: Marker,
     pub(super) receivers: &'static [Receiver],
 }

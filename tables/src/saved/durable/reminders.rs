@@ -13,7 +13,7 @@ use starlings_runtime::Cx;
 use tokio::sync::oneshot;
 
 use super::Durable;
-use super::book::Staged;
+use super::book::{Book, Staged};
 use super::ledger::Receipt;
 use super::serving::apply;
 use super::turn::instance_of;
@@ -22,6 +22,9 @@ use crate::error::TableError;
 use crate::saved::commit::Change;
 use crate::saved::instance::Instance;
 use crate::transaction::Tx;
+
+/// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
+const TICKETS_MAX: usize = 16;
 
 thread_local! {
     static MISSED: Cell<u64> = const { Cell::new(0) };
@@ -40,9 +43,9 @@ pub fn missed_occurrences() -> u64 {
     MISSED.get()
 }
 
-/// Revokes the instance's ticket if the running handler changes its reminder. After a rollback, the worker only has to ask again.
-pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl FnOnce(&ReminderId) -> bool) {
-    instance_of(cx).state.lock().book().ticket.take_if(|ticket| is_changed(&ticket.reminder));
+/// Revokes the tickets of the reminders that the running handler changes. After a rollback, the worker only has to ask again.
+pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) -> bool) {
+    instance_of(cx).state.lock().book().tickets.retain(|ticket| !is_changed(&ticket.reminder));
 }
 
 /// Runs the handler of a reminder. A handler that has no effect leaves the job alone, because it may only be a query before the
@@ -55,9 +58,8 @@ pub(super) fn remind<A: Durable>(
     message: Option<&Message>,
 ) -> Result<Response, Response> {
     let instance = instance_of(cx);
-    let kept = instance.state.lock().book().ticket.clone();
-    let Ticket { reminder, .. } =
-        kept.filter(|kept| kept.id == ticket).ok_or(Response::NoTicket)?;
+    let kept = instance.state.lock().book().tickets.iter().find(|kept| kept.id == ticket).cloned();
+    let Ticket { reminder, .. } = kept.ok_or(Response::NoTicket)?;
     let Some(message) = message else { return Ok(instance.end_reminder(reminder, occurrence)) };
 
     let commits_before = instance.state.lock().output.persisted();
@@ -77,13 +79,26 @@ pub(super) fn remind<A: Durable>(
     reply.map(if has_succeeded && has_committed { Response::Ended } else { Response::Reply })
 }
 
+impl Book {
+    fn take_ticket(&mut self, reminder: &ReminderId) -> Option<Ticket> {
+        let index = self.tickets.iter().position(|ticket| ticket.reminder == *reminder)?;
+        Some(self.tickets.remove(index))
+    }
+}
+
 impl Instance {
     pub(super) fn watch(&self, ticket: Ticket) -> Response {
         if self.tables.node().find_extension::<EndReminder>().is_none() {
             return Response::Refused("the actor's node must run `Reminders`".to_owned());
         }
 
-        self.state.lock().book().ticket = Some(ticket);
+        let mut state = self.state.lock();
+        let book = state.book();
+        book.take_ticket(&ticket.reminder);
+        if book.tickets.len() == TICKETS_MAX {
+            book.tickets.remove(0);
+        }
+        book.tickets.push(ticket);
         Response::Done
     }
 
@@ -99,7 +114,7 @@ impl Instance {
     /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
     fn take_ending(&self, reminder: ReminderId, occurrence: &Occurrence) -> Option<Change> {
         let end = self.tables.node().find_extension::<EndReminder>()?.0;
-        let is_revoked = self.state.lock().book().ticket.take().is_none();
+        let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
         let successor = if is_revoked { None } else { occurrence.successor.clone() };
         let apply = move |tx: &mut Tx<'_>| end(tx, &reminder, successor.as_deref());
         Some(Change { apply: Box::new(apply), caller: oneshot::channel().0 })

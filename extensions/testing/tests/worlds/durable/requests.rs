@@ -124,3 +124,22 @@ fn request_ids_expire_although_no_further_call_has_one() {
         Ok(())
     });
 }
+
+#[test]
+fn timings_name_the_methods_of_idempotent_calls_and_durable_sends() {
+    on_one(bank, async |_, node| {
+        account(&node, "a").transfer(account(&node, "b"), 1).idempotency_key("1").await?;
+        sleep(secs(1)).await;
+
+        let timings = node.read_timings();
+        for (operation, method) in
+            [("call", "transfer"), ("handler", "transfer"), ("handler", "deposit")]
+        {
+            let timing = timings
+                .iter()
+                .find(|timing| timing.operation == operation && timing.method == Some(method));
+            assert_eq!(timing.unwrap().buckets.iter().sum::<u64>(), 1, "{operation} of {method}");
+        }
+        Ok(())
+    });
+}
