@@ -19,6 +19,7 @@
 //! | `actor_tx` | transactions that include the state |
 //! | `fence` | what reminders need of an instance |
 //! | `durable` | durable actors, which commit after each handler, and their outboxes |
+//! | `fields` | the fields that other builds have stored |
 //! | `states` | access from outside the actors |
 
 mod abandoned;
@@ -27,6 +28,7 @@ mod commit;
 mod custody;
 pub mod durable;
 mod fence;
+mod fields;
 mod gate;
 mod in_database;
 mod instance;

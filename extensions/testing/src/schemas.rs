@@ -4,6 +4,7 @@
 //! Verdicts come from the code that nodes run: the fingerprints of messages, and the decoders of stored values. The
 //! descriptions in the file explain a verdict, and reveal the changes that nodes would not notice.
 
+mod arguments;
 mod change;
 mod describer;
 mod difference;
@@ -34,7 +35,7 @@ use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
 use starlings::tables::TableKey;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Interface;
+use starlings_runtime::service::{Interface, OperationKind};
 use starlings_runtime::{DuplicateType, Remote, RemoteFunction};
 use stored::Store;
 
@@ -242,6 +243,12 @@ impl Schemas {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;
                 let old = locked.remove(&entry.label);
                 changes.extend(messages::compare(old.as_ref(), &entry, operation.positional));
+                if let Some(old) = &old
+                    && matches!(operation.kind, OperationKind::Method(_))
+                    && arguments::is_durable(interface)
+                {
+                    changes.extend(arguments::compare(old, &entry));
+                }
                 entries.push(entry);
             }
         }

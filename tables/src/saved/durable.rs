@@ -17,6 +17,19 @@
 //! For example, `struct Counter(u64)` reads a `u64`. Of that trait, only `max_staleness` works in a durable actor. By default,
 //! the actor stops handling messages 2 s after it has lost its store.
 //!
+//! # Changing the struct
+//!
+//! If a state is stored with names, a build keeps the fields that it does not know, so a rolling deployment or its rollback loses
+//! none. That includes nested structs, even in an `Option` or an enum, but not those within collections, arrays and plain tuples.
+//! A field that you have removed is kept too, until you list it in [`removed_fields`](Durable::REMOVED_FIELDS).
+//!
+//! Unknown fields are dropped with their struct: by `clear_state`, or by a commit that has `None` or another variant in its place.
+//! Assigning another value of the same struct or variant keeps them. With `flatten`, they belong to the outer struct. While a state
+//! has unknown fields, a handler is rolled back if its result cannot be stored with names, as with `Some(None)`.
+//!
+//! After you rename a field, older builds do not see its value, and may store their own under the old name. A build with
+//! `#[serde(alias)]` then uses the value under the new name, unless that is `None`. To lose no update, first deploy the new name as an alias.
+//!
 //! # Commits and rollbacks
 //!
 //! A handler commits when it returns. That includes the `Err` of a call, which is its reply. One write stores the commits of many
@@ -147,7 +160,8 @@ pub trait DurableCx<A> {
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).
     ///
-    /// Arguments are stored with their names, so they can change as with `named_values`. A new argument must be an `Option`.
+    /// A stored argument goes to the parameter with its name, or else to a new parameter at its position, so a parameter must not be
+    /// renamed and moved at once. Its type can change as with `named_values`, and an added parameter must be an `Option`.
     ///
     /// # Panics
     /// In `init`.

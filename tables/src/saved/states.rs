@@ -12,6 +12,7 @@ use starlings_runtime::BoxFuture;
 use starlings_runtime::service::Form;
 
 use super::durable::record::{has_ledger, join, split};
+use super::fields;
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
@@ -256,7 +257,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     ) -> Option<Result<(String, T), TableError>> {
         let (bytes, form) = split(bytes, form).state?;
         let subject = || state_text(&row_key(self.kind.as_deref().unwrap_or_default(), &key));
-        let state = self.tables.node().read_kept(bytes, form);
+        let state = fields::open(self.tables.node(), bytes, form).map(|opened| opened.value);
         Some(state.map_err(|why| TableError::BadValue(why).about(subject)).map(|it| (key, it)))
     }
 }

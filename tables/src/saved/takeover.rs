@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::service::Form;
 
 use super::durable::record::has_ledger;
+use super::fields;
 use super::instance::Instance;
 use super::record::Decode;
 use super::write_queue::WritePermit;
@@ -22,7 +23,7 @@ impl Instance {
         let why = "it has the outbox of a durable actor, so the actor must keep `durable = true`";
         let decode = |bytes: &[u8], form| match has_ledger(form) {
             true => Err(why.to_owned()),
-            false => self.tables.node().read_kept(bytes, form),
+            false => fields::open(self.tables.node(), bytes, form).map(|opened| opened.value),
         };
         self.take_over_as(decode).await
     }

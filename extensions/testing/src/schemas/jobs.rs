@@ -2,9 +2,10 @@
 //!
 //! A stored argument goes to the parameter that has its name, or else to a new parameter at its position.
 
-use starlings_runtime::service::Interface;
+use starlings_runtime::service::{ArgumentMatch, Interface};
 
 use super::Verdict::{Breaks, Compatible, Misread, OldBuildsCannotRead};
+use super::arguments::match_parts;
 use super::difference::{Difference, Extent, differences};
 use super::messages::describe;
 use super::part::{Part, escaped};
@@ -40,12 +41,11 @@ pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
     };
     let (gone_count, new_count) = (count_only_in(&old, new), count_only_in(new, &old));
     let mut matched = Vec::new();
-    for (index, before) in old.parts.iter().enumerate() {
-        let in_place = new.parts.get(index);
-        let renamed = in_place.filter(|it| old.part(&it.label).is_none());
-        let Some(after) = new.part(&before.label).or(renamed) else {
+    let ArgumentMatch { targets, is_ambiguous } = match_parts(&old.parts, &new.parts);
+    for (index, (before, target)) in old.parts.iter().zip(targets).enumerate() {
+        let Some(after) = target.and_then(|target| new.parts.get(target)) else {
             let (verdict, text) = match (has_names, before.class()) {
-                _ if new_count > 0 => {
+                _ if is_ambiguous => {
                     (Breaks, "was removed while another was added; waiting jobs fail")
                 }
                 (false, _) => (Breaks, "was removed; without `named_values`, waiting jobs fail"),
@@ -61,7 +61,7 @@ pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
             let text =
                 format!("was renamed, and gets the argument `{}` of waiting jobs", before.label);
             note(verdict, &after.label, &text);
-        } else if in_place.is_none_or(|it| it.label != after.label) {
+        } else if target != Some(index) {
             note(Misread, &after.label, MOVED);
         }
         matched.push(&after.label);

@@ -179,7 +179,7 @@ fn evolved_keys(entry: &Part) -> impl Iterator<Item = &str> {
     entry.text_of(EVOLVED_KEYS).split_whitespace()
 }
 
-fn arguments(entry: &Part) -> &[Part] {
+pub(super) fn arguments(entry: &Part) -> &[Part] {
     entry.part(ARGUMENTS).map_or(&[], |arguments| &arguments.parts)
 }
 

@@ -1,5 +1,6 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
+mod fields;
 mod jobs;
 mod poison;
 mod requests;

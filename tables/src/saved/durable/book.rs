@@ -14,6 +14,7 @@ use super::markers::Marker;
 use super::record::join;
 use super::wire::{Message, encode};
 use crate::saved::commit::{Change, StateWrite};
+use crate::saved::fields::UnknownFields;
 use crate::saved::instance::{Instance, State};
 use crate::transaction::Encoded;
 
@@ -31,6 +32,8 @@ pub(in crate::saved) struct Book {
     /// The state as of the latest commit, or `None` while the actor has its first state and that is not stored.
     pub(super) state: Option<Encoded>,
     pub(super) first: Encoded,
+    /// The fields in `state` that this build does not know.
+    pub(super) unknown: Option<Box<UnknownFields>>,
     /// Whether the ledger has changes that are in no commit.
     pub(super) is_dirty: bool,
     /// The bytes of the jobs that were added since all commits were last stored.

@@ -20,6 +20,7 @@ use super::record::{Parts, split};
 use super::wire::Message;
 use crate::error::TableError;
 use crate::saved::commit::{Casts, Change};
+use crate::saved::fields::Loaded;
 use crate::saved::instance::Instance;
 use crate::transaction::{Encoded, Tx};
 
@@ -29,21 +30,21 @@ pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason>
     instance.note_loaded_type::<A>();
     let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
     let node = instance.tables.node();
-    let decode = |bytes: &[u8], form: Form| -> Result<(Option<A>, Ledger), String> {
+    let decode = |bytes: &[u8], form: Form| -> Result<(Option<Loaded<A>>, Ledger), String> {
         let Parts { state, ledger } = split(bytes, form);
-        let state = state.map(|(bytes, form)| node.read_kept(bytes, form)).transpose()?;
-        Ok((state, Ledger::decode(ledger)?))
+        let state = state.map(|(bytes, form)| instance.load_fields(bytes, form, A::REMOVED_FIELDS));
+        Ok((state.transpose()?, Ledger::decode(ledger)?))
     };
     let loaded = instance.take_over_as(decode).await.map_err(ExitReason::error)?;
     let (stored, ledger) = loaded.unwrap_or_default();
-    // Encoded again, so that a state from an earlier build does not look changed to the first handler.
-    let state = stored.as_ref().map(|it| instance.encode_strictly(it));
-    let state = state.transpose().map_err(ExitReason::error)?;
-    // The first state is decoded too, so that it is the same as after a rollback.
-    let actor = stored.map_or_else(|| node.read_kept(&first.0, first.1), Ok);
-    let actor = actor.map_err(ExitReason::error)?;
+    let (actor, state, unknown) = match stored {
+        Some(Loaded { actor, state, unknown }) => (actor, Some(state), unknown),
+        // The first state is decoded too, so that it is the same as after a rollback.
+        None => (node.read_kept(&first.0, first.1).map_err(ExitReason::error)?, None, None),
+    };
     let lines = ledger.lines.keys().copied().collect();
-    let mut book = Book { ledger, state, first, receivers: A::RECEIVERS, ..Book::default() };
+    let mut book =
+        Book { ledger, state, first, unknown, receivers: A::RECEIVERS, ..Book::default() };
     book.marker.id = node.platform().random();
     book.ledger.retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
     book.ledger.measure();
@@ -74,13 +75,20 @@ pub fn end_turn<A: Durable>(
 ) -> Result<(), CallError> {
     let mut effects = turn.finish();
     let instance = instance_of(cx);
-    let staged = std::mem::take(&mut instance.state.lock().book().staged);
+    let (staged, mut unknown) = {
+        let mut state = instance.state.lock();
+        (std::mem::take(&mut state.book().staged), state.book().unknown.clone())
+    };
+    let has_unknown = unknown.is_some();
     let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
     let outcome = receipt.and_then(|receipt| {
         effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
-        let state = (may_change && !clears).then(|| instance.encode_strictly(actor));
+        let state = (may_change && !clears).then(|| instance.encode_fields(actor, &mut unknown));
         instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
     });
+    if has_unknown && outcome.is_ok() {
+        instance.state.lock().book().unknown = if clears { None } else { unknown };
+    }
     if clears || outcome.is_err() {
         let (bytes, form) = instance.state.lock().book().current().clone();
         match cx.node().read_kept(&bytes, form) {

@@ -44,7 +44,12 @@ impl Extended {
 }
 
 /// Starts the only node again, with this child.
-async fn deploy(world: &World, store: Store, has_names: bool, child: ChildSpec) -> Fallible<Node> {
+pub(super) async fn deploy(
+    world: &World,
+    store: Store,
+    has_names: bool,
+    child: ChildSpec,
+) -> Fallible<Node> {
     for node in world.nodes() {
         node.shutdown().await;
     }
