@@ -135,7 +135,7 @@ impl Search<'_> {
             Kind::Opaque => return None,
             Kind::Skipped => found.placeholder = Some(Container::default()),
             Kind::Struct | Kind::Complete | Kind::Variant => {
-                found.identity = Some(outline.identity.clone())
+                found.identity = Some(outline.identity.clone());
             }
         }
         let container = Container::parse(stored)?;
