@@ -17,6 +17,19 @@
 //! For example, `struct Counter(u64)` reads a `u64`. Of that trait, only `max_staleness` works in a durable actor. By default,
 //! the actor stops handling messages 2 s after it has lost its store.
 //!
+//! # Changing the struct
+//!
+//! If a state is stored with names, a build keeps the fields that it does not know, so a rolling deployment or its rollback loses
+//! none. That includes nested structs, even in an `Option` or an enum, but not those within collections, arrays and plain tuples.
+//! A field that you have removed is kept too, until you list it in [`removed_fields`](Durable::REMOVED_FIELDS).
+//!
+//! Unknown fields are dropped with their struct: by `clear_state`, or by a commit that has `None` or another variant in its place.
+//! Assigning another value of the same struct or variant keeps them. With `flatten`, they belong to the outer struct. While a state
+//! has unknown fields, a handler is rolled back if its result cannot be stored with names, as with `Some(None)`.
+//!
+//! After you rename a field, older builds do not see its value, and may store their own under the old name. A build with
+//! `#[serde(alias)]` then uses the value under the new name, unless that is `None`. To lose no update, first deploy the new name as an alias.
+//!
 //! # Commits and rollbacks
 //!
 //! A handler commits when it returns. That includes the `Err` of a call, which is its reply. One write stores the commits of many
@@ -26,7 +39,7 @@
 //!
 //! | Cause | The error of a call without an idempotency key |
 //! |---|---|
-//! | it panics; the actor exits, unless the message was a durable send or had an idempotency key | `Down` |
+//! | it panics; the actor exits, unless the message was a durable send or a reminder, or had an idempotency key | `Down` |
 //! | it handles a cast or an event, and returns an `Err` | |
 //! | the outbox has no room for its messages | `Overloaded` |
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
@@ -54,6 +67,9 @@ mod courier;
 mod ledger;
 mod markers;
 pub(crate) mod record;
+mod reminders;
+mod reminding;
+mod replied;
 mod serving;
 mod turn;
 mod wire;
@@ -61,6 +77,7 @@ mod wire;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::service::BoxedReply;
 use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireError};
 
 pub(super) use book::Book;
@@ -75,8 +92,12 @@ pub mod generated {
     pub use super::courier::Receiver;
     pub use super::ledger::{Answer, Receipt};
     pub use super::markers::wake_senders;
+    pub use super::reminders::{EndReminder, missed_occurrences, revoke_ticket};
+    pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
+    pub use super::replied::{PlainReply, Replied};
     pub use super::serving::serve;
     pub use super::turn::{Sending, add_change, end_turn, load};
+    pub use super::wire::{Occurrence, ReminderId};
 }
 
 /// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.
@@ -91,6 +112,13 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
 
     /// For how many seconds the actor remembers a request ID. The option `idempotency_secs` sets this.
     const IDEMPOTENCY_SECS: u64 = 600;
+
+    /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
+    /// `removed_fields("fax", "address.county")` sets this.
+    ///
+    /// A path consists of the stored names of fields and variants, and of the indexes in tuple structs. The next write of a state
+    /// drops these fields. A field that the struct still has is not affected.
+    const REMOVED_FIELDS: &'static [&'static str] = &[];
 
     /// The actor types to which this one sends.
     #[doc(hidden)]
@@ -109,14 +137,17 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     #[doc(hidden)]
     fn decode_stored(method: &str, arguments: &[u8]) -> Result<Self::Message, WireError>;
 
-    /// Runs the handler of a message, and appends its reply.
+    #[doc(hidden)]
+    fn decode_stored_reply(method: &str, reply: &[u8]) -> Result<BoxedReply, WireError>;
+
+    /// Runs the handler of a message, and appends its reply. Returns whether that is an `Err`.
     #[doc(hidden)]
     fn apply(
         &mut self,
         message: Self::Message,
         cx: &mut Cx<Self>,
         out: &mut Envelope,
-    ) -> Result<(), WireError>;
+    ) -> Result<bool, WireError>;
 }
 
 /// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.
@@ -140,7 +171,8 @@ pub trait DurableCx<A> {
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).
     ///
-    /// Arguments are stored with their names, so they can change as with `named_values`. A new argument must be an `Option`.
+    /// A stored argument goes to the parameter with its name, or else to a new parameter at its position, so a parameter must not be
+    /// renamed and moved at once. Its type can change as with `named_values`, and an added parameter must be an `Option`.
     ///
     /// # Panics
     /// In `init`.
@@ -153,7 +185,7 @@ pub trait DurableCx<A> {
     /// Returns this actor's key, or its cluster name.
     fn key(&self) -> String;
 
-    /// Deletes the stored state when this handler commits. The actor continues with its first state.
+    /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
     /// Messages in the outbox are still delivered. An actor that has received a durable send or an idempotent call keeps a
     /// record with which it recognizes repeats, including the remembered replies. [`SavedStates`](crate::SavedStates) does not list it.

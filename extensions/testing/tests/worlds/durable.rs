@@ -1,7 +1,10 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
+mod clearing;
+mod fields;
 mod jobs;
 mod poison;
+mod reminders;
 mod requests;
 mod sends;
 mod states;

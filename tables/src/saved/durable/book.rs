@@ -12,8 +12,9 @@ use super::courier::Receiver;
 use super::ledger::{Address, Ledger};
 use super::markers::Marker;
 use super::record::join;
-use super::wire::{Message, encode};
+use super::wire::{Message, Ticket, encode};
 use crate::saved::commit::{Change, StateWrite};
+use crate::saved::fields::UnknownFields;
 use crate::saved::instance::{Instance, State};
 use crate::transaction::Encoded;
 
@@ -31,11 +32,15 @@ pub(in crate::saved) struct Book {
     /// The state as of the latest commit, or `None` while the actor has its first state and that is not stored.
     pub(super) state: Option<Encoded>,
     pub(super) first: Encoded,
+    /// The fields in `state` that this build does not know.
+    pub(super) unknown: Option<Box<UnknownFields>>,
     /// Whether the ledger has changes that are in no commit.
     pub(super) is_dirty: bool,
     /// The bytes of the jobs that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
+    /// Oldest first, and at most one for each job.
+    pub(super) tickets: Vec<Ticket>,
     pub(super) marker: Marker,
     pub(super) receivers: &'static [Receiver],
 }
@@ -47,6 +52,10 @@ pub(super) struct Staged {
     pub(super) changes: Vec<Change>,
     pub(super) changes_bytes: usize,
     pub(super) clears: bool,
+    /// Ends the reminder that is being handled, if the turn commits anything.
+    pub(super) ending: Option<Change>,
+    /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
+    pub(super) has_effects: bool,
 }
 
 impl Book {
