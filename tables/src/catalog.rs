@@ -20,6 +20,14 @@ pub(crate) const NAMES: &str = "starlings.names";
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
+/// What concerns all durable actors. Its name exempts it from the refusals of a full disk.
+pub(crate) const DURABLE_META: &str = "starlings.durable\tmeta";
+
+/// The keys in it that record the [format](crate::store::DurableFormat). The first takeover in new tables writes the first.
+pub(crate) const IS_NEW: &[u8] = b"format new";
+pub(crate) const STAYS_EMBEDDED: &[u8] = b"format embedded";
+pub(crate) const HAS_ROWS: &[u8] = b"format rows";
+
 /// By actor type: the nodes that host it. In a database, this is the kind of those records.
 pub(crate) const HOSTS: &str = "starlings.hosts";
 

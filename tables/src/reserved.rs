@@ -46,6 +46,15 @@ impl ReservedTable {
         tx.check_fetched().map(|()| rows)
     }
 
+    /// Reads the rows whose keys begin with these bytes.
+    ///
+    /// # Errors
+    /// The same as [`ReservedTable::get`].
+    pub fn prefix(&self, tx: &mut Tx<'_>, prefix: Vec<u8>) -> Result<Vec<Row>, TableError> {
+        let rows = tx.rows(&self.0, Span::beginning_with(prefix), usize::MAX);
+        tx.check_fetched().map(|()| rows)
+    }
+
     /// Writes a row, or removes it, without reading it.
     ///
     /// # Errors

@@ -18,7 +18,7 @@
 //! | `write_queue` | the node's limit on writes in flight |
 //! | `actor_tx` | transactions that include the state |
 //! | `fence` | what reminders need of an instance |
-//! | `durable` | durable actors, which commit after each handler, and their outboxes |
+//! | `durable` | durable actors, which commit after each handler, and their messages |
 //! | `fields` | the fields that other builds have stored |
 //! | `states` | access from outside the actors |
 

@@ -29,7 +29,7 @@ use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
 use starlings_tables::durable::generated::{
-    Codec, EndReminder, Progress, Reminding, missed_occurrences,
+    CancelReminders, Codec, EndReminder, Progress, Reminding, missed_occurrences,
 };
 use starlings_tables::{OwnerFence, Tables};
 
@@ -225,6 +225,15 @@ fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
         let tried = Tables::of(node).rehearse(&|tx| store.change_within(tx, &change).map(drop));
         tried.map_err(ExitReason::error)?;
         node.extension(|| EndReminder(ending::end));
+        node.extension(|| {
+            CancelReminders(|tx, actor| {
+                store_of(tx.node()).queue(Reminders::QUEUE).cancel_reminders_within(
+                    tx,
+                    &actor.kind,
+                    &actor.key,
+                )
+            })
+        });
     }
     node.extension(Declared::default).0.write().insert(A::NAME);
     // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.

@@ -64,6 +64,24 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
     /// `OtherStore` if the transaction commits elsewhere.
     fn change_within(&self, tx: &mut Tx<'_>, change: &Change) -> Result<Changed, TableError>;
 
+    /// Makes a transaction cancel each job whose key is a [`Key::Reminder`] with this kind and key, in order with its other changes.
+    /// `clear_state` of an actor with `durable = Strict` needs this.
+    ///
+    /// # Errors
+    /// `OtherStore` if the transaction commits elsewhere. The default fails with `Database`, which rolls the handler back.
+    fn cancel_reminders_within(
+        &self,
+        tx: &mut Tx<'_>,
+        kind: &str,
+        key: &str,
+    ) -> Result<(), TableError> {
+        let _ = (tx, kind, key);
+        Err(TableError::Database(
+            "for `durable = Strict`, the job store must implement `cancel_reminders_within`"
+                .to_owned(),
+        ))
+    }
+
     /// Returns the status of a job.
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>>;
 

@@ -3,6 +3,7 @@
 //! A request is queued with its time of arrival, and is applied before any request that arrives later. So it takes effect
 //! even if its caller has given up or crashed, and the database needs no task.
 
+mod rows;
 mod server;
 
 use std::fmt;
@@ -14,8 +15,9 @@ use parking_lot::Mutex;
 use rand::RngExt as _;
 use starlings::NodeId;
 use starlings::store::{
-    Acquired, Answer, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace, Renewal, Renewed,
-    StateKey, StateRange, StateWrite, Store, StoredState,
+    Acquired, Answer, Claim, ClaimId, DatabaseError, DurableFormat, HeldKey, Loaded, LockSpace,
+    Renewal, Renewed, RowChange, RowPage, RowRange, RowTable, RowsSize, StateKey, StateRange,
+    StateWrite, Store, StoredState,
 };
 use starlings::tables::TableError;
 use starlings_runtime::ordered::OrdMap;
@@ -194,12 +196,13 @@ impl Store for SimulatedDatabase {
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
         let &StateWrite { owner, number, .. } = write;
         let (key, change) = (write.key.clone(), write.change.clone());
+        let rows = write.rows.clone();
         let has_attachments = !write.attachments.is_empty();
         self.request(move |server| {
             if has_attachments {
                 return Err(DatabaseError::Rejected(|| TableError::OtherStore));
             }
-            Ok(server.write(&key, owner, number, change))
+            server.write(&key, owner, number, change, rows)
         })
     }
 
@@ -245,6 +248,41 @@ impl Store for SimulatedDatabase {
 
     fn held_keys(&self, count: usize) -> Answer<'_, Vec<HeldKey>> {
         self.request(move |server| Ok(server.held.iter().take(count).cloned().collect()))
+    }
+
+    fn durable_format(&self) -> Answer<'_, DurableFormat> {
+        self.request(|server| Ok(server.format))
+    }
+
+    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
+        self.request(move |server| {
+            server.format = server.format.max(format);
+            Ok(())
+        })
+    }
+
+    fn rows<'a>(
+        &'a self,
+        table: RowTable,
+        ranges: &'a [RowRange],
+        count: usize,
+    ) -> Answer<'a, RowPage> {
+        let ranges = ranges.to_vec();
+        self.request(move |server| Ok(server.rows.page(table, &ranges, count)))
+    }
+
+    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
+        let range = range.clone();
+        self.request(move |server| Ok(server.rows.size(table, &range)))
+    }
+
+    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
+        let changes = changes.to_vec();
+        self.request(move |server| server.rows.change(changes))
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        self.request(|server| Ok(server.kinds()))
     }
 }
 

@@ -28,6 +28,7 @@ use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::proto::{View, WAIT_MAX};
+use crate::saved::durable::copying::{copy_format, copy_rows, has_work, messages_in};
 use crate::service::Tables;
 use crate::store::{Answer, Loaded, StateKey, Store, StoredState};
 
@@ -64,8 +65,8 @@ impl Tables {
         self.copy_states_only_to(store).await
     }
 
-    /// Copies the saved states of all keyed actors and singletons, and the kept keys, into a database, and leaves jobs and
-    /// reminders in the tables. Returns how many states it has copied.
+    /// Copies the saved states of all keyed actors and singletons, the kept keys, and durable messages and request IDs into a
+    /// database, and leaves jobs and reminders in the tables. Returns how many states it has copied.
     ///
     /// Call it on a node with a replica, while no node runs these actors. The tables keep their rows. If the copy fails or is
     /// killed, call it again; until it is complete, `saved` fails on nodes that use the database.
@@ -91,7 +92,11 @@ impl Tables {
         let view = self.fresh_view().await?;
         let rows = |table| view.rows.within(table, Span::default()).map(|row| (key_in(&row), row));
         let [mut missing, kept] = [STATES, KEPT].map(|it| rows(it).collect::<OrdMap<_, _>>());
-        if missing.is_empty() && kept.is_empty() && queue_with_jobs(&view).is_none() {
+        if missing.is_empty()
+            && kept.is_empty()
+            && !has_work(&view)
+            && queue_with_jobs(&view).is_none()
+        {
             return rest.await;
         }
         let kinds: OrdSet<_> = missing.keys().map(|key| Arc::clone(&key.kind)).collect();
@@ -105,14 +110,25 @@ impl Tables {
             }
         }
         let (node, digest) = (self.node(), digest_of(&view));
-        match (Stage::of(&store.load(&Stage::key()).await?)?, missing.keys().next().map(name_of)) {
+        let stage = Stage::of(&store.load(&Stage::key()).await?)?;
+        // After a complete copy, actors may have handled its messages.
+        let is_unused = matches!(stage, None | Some(Stage::Copying(_)));
+        let has_rows = is_unused && copy_format(&view, store).await?;
+        match (stage, missing.keys().next().map(name_of)) {
             (None, _) => Stage::Copying(digest).record(store, node).await?,
             // An actor may have removed the missing state since.
             (Some(Stage::Copied(_) | Stage::Moved), Some(key)) => return Err(differs(&key)),
             (Some(Stage::Copying(earlier) | Stage::Copied(earlier)), _) if earlier != digest => {
                 return Err(differs("the states of an earlier copy"));
             }
+            (Some(Stage::Moved), None) if has_work(&view) => {
+                return Err(differs("durable messages or request IDs"));
+            }
             (Some(_), _) => {}
+        }
+
+        if has_rows {
+            copy_rows(&view, store).await?;
         }
         let count = missing.len() as u64;
         let add = |row| move |old: Option<&_>| old.cloned().or_else(|| Some(state_of(&row)));
@@ -231,10 +247,13 @@ impl Stage {
     }
 }
 
-/// A hash of all states, or 0 if there is none. Unlike versions, it is the same after a restore. It is stored.
+/// A hash of all states and of the keys of all messages, or 0 if there is none. Unlike versions, it is the same after a restore. It is stored.
 fn digest_of(view: &View) -> u64 {
     let rows = view.rows.within(STATES, Span::default());
-    rows.fold(0, |digest, row| xxh3_64_with_seed(row.value(), xxh3_64_with_seed(row.key(), digest)))
+    let messages = messages_in(view).fold(0, |digest, row| xxh3_64_with_seed(row.key(), digest));
+    rows.fold(messages, |digest, row| {
+        xxh3_64_with_seed(row.value(), xxh3_64_with_seed(row.key(), digest))
+    })
 }
 
 /// The name of a queue that has a waiting or running job. `starlings-jobs` chooses the names of these tables.

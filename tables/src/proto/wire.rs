@@ -24,8 +24,11 @@ pub const GUEST: u32 = 7;
 /// The number of an [`Op::Write`] whose [`Change`] is followed by a [`Command`].
 pub const COMMAND_OP: u32 = 6;
 
+/// No operation has this number. A node announces it to show that it knows the rows of durable actors.
+pub(super) const ROWS_OP: u32 = 7;
+
 /// The highest number of an [`Op`] that this build knows.
-pub const OP_MAX: u32 = COMMAND_OP;
+pub const OP_MAX: u32 = ROWS_OP;
 
 /// One memory of one node: the hash of the node's name, and 32 random bits.
 ///

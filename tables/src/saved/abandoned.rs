@@ -35,7 +35,10 @@ impl Tables {
         };
         let is_abandoned = |row: &Row| {
             view.rows.get(STATES, row.key()).is_none()
-                && self.holder_of(row).is_ok_and(|pid| !may_run(&pid))
+                && self
+                    .node()
+                    .decode_with(|| postcard::take_from_bytes(row.value()))
+                    .is_ok_and(|(pid, _)| !may_run(&pid))
         };
         let rows: Vec<_> = view.rows.within(LIVES, Span::default()).filter(is_abandoned).collect();
         let (lives, states, mut count) = (LIVES.into(), STATES.into(), 0);

@@ -3,6 +3,7 @@
 use tokio::sync::oneshot;
 
 use crate::error::TableError;
+use crate::store::RowChange;
 use crate::transaction::{Encoded, Tx};
 
 pub(super) type Caller = oneshot::Sender<Result<(), TableError>>;
@@ -27,6 +28,8 @@ pub(super) struct Commit {
     /// The callers of all the saves and removals that `state` stands for, oldest first.
     pub(super) callers: Vec<Caller>,
     pub(super) changes: Vec<Change>,
+    /// The messages and request IDs of a durable actor.
+    pub(super) rows: Vec<RowChange>,
     /// The number of the latest call to `persist` that it stands for, or 0.
     pub(super) persisted: u64,
     /// The casts whose handlers have made those calls.
@@ -61,12 +64,13 @@ impl Commit {
 
     /// Makes this commit stand for a later one too.
     pub(super) fn append(&mut self, later: Self) {
-        let Self { state, callers, changes, persisted, casts, is_in_doubt } = later;
+        let Self { state, callers, changes, rows, persisted, casts, is_in_doubt } = later;
         self.state = state.or_else(|| self.state.take());
         for caller in callers {
             self.add_caller(caller);
         }
         self.changes.extend(changes);
+        self.rows.extend(rows);
         self.persisted = self.persisted.max(persisted);
         self.casts.append(casts);
         self.is_in_doubt |= is_in_doubt;

@@ -1,9 +1,19 @@
 //! Durable actors: keyed actors and singletons whose state is loaded and stored for them.
 //!
-//! With `#[actor(name = "..", durable = true)]`, the actor's struct is its state, and each handler is one transaction. The
+//! With `#[actor(name = "..", durable = Strict)]`, the actor's struct is its state, and each handler is one transaction. The
 //! transaction includes the messages that the handler has sent with [`DurableCx::send`], and its jobs and reminders.
 //! [`Idempotent`] makes a call safe to retry, and [`Outboxes`] lists the messages that cannot be delivered. The manual's page
 //! "Durable actors" is the guide.
+//!
+//! # `Strict` and `true`
+//!
+//! Both values of `durable` open the same data, so a deployment can change one into the other.
+//!
+//! | | `Strict` | `true` |
+//! |---|---|---|
+//! | a call or a reminder returns an `Err` | it is rolled back, and the `Err` is its reply | it commits |
+//! | request IDs are kept for | a day | ten minutes |
+//! | `clear_state` | also cancels the actor's reminders | leaves them |
 //!
 //! # The state
 //!
@@ -32,25 +42,30 @@
 //!
 //! # Commits and rollbacks
 //!
-//! A handler commits when it returns. That includes the `Err` of a call, which is its reply. One write stores the commits of many
+//! A handler commits when it returns. One write stores the commits of many
 //! handlers, and is retried through an outage, as with [`persist`](crate::SaveState::persist).
 //!
-//! A handler is rolled back in these cases:
+//! With either value, a handler is rolled back in these cases:
 //!
 //! | Cause | The error of a call without an idempotency key |
 //! |---|---|
 //! | it panics; the actor exits, unless the message was a durable send or a reminder, or had an idempotency key | `Down` |
 //! | it handles a cast or an event, and returns an `Err` | |
-//! | the outbox has no room for its messages | `Overloaded` |
+//! | it handles a call, and sends to a receiver whose backlog is at its limit | `Overloaded` |
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
 //! | a value cannot be encoded, an address or a job is invalid, a queue is full, or it casts through a `Ref` or starts a call | `BadMessage` |
 //!
-//! Unless the actor exits, the node reports `RolledBack`. A durable send stays in its sender's outbox and is retried, whereas an
+//! Unless the actor exits, the node reports `RolledBack`. A durable send stays stored and is retried, whereas an
 //! ordinary cast becomes a dead letter.
 //!
-//! A call's handler may fill the outbox to 256 KiB, and a durable send's handler to 512 KiB. Beyond that, the call or send must be retried.
-//! So two actors that send each other requests block each other once both owe 512 KiB of answers, and report `Undelivered`.
-//! The handlers of ordinary casts and events may send until state and outbox have 1 MiB together, and are then rolled back too.
+//! # Limits
+//!
+//! One handler may send 2 MiB, or about 15,000 small messages. Once about 64 MiB wait for one receiver, calls that send to it are
+//! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of request IDs and replies, which is
+//! over a million small ones; only hosts with a replica enforce that.
+//!
+//! A store of 0.1.4 has lower limits until it is [switched](crate::Tables::switch_durable_format). Each actor remembers 4,096 IDs or
+//! 256 KiB, and keeps its messages in an outbox, which calls may fill to 256 KiB, and durable sends to 512 KiB.
 //!
 //! # Side effects
 //!
@@ -61,17 +76,31 @@
 //!
 //! Casts to a `Pid`, cancellations of timers and tasks, writes to caches and I/O happen at once, and a rollback does not undo them.
 
+mod backlog;
 mod book;
 mod client;
-mod courier;
+mod conversion;
+pub(crate) mod copying;
+mod embedded;
+mod expiry;
+mod format;
+mod inbox;
 mod ledger;
-mod markers;
+mod listing;
+mod loading;
+mod receiving;
 pub(crate) mod record;
 mod reminders;
 mod reminding;
 mod replied;
+mod requests;
+mod row_store;
+mod sending;
 mod serving;
+mod stored;
+mod sweep;
 mod turn;
+mod waking;
 mod wire;
 
 use bytes::Bytes;
@@ -81,26 +110,29 @@ use starlings_runtime::service::BoxedReply;
 use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireError};
 
 pub(super) use book::Book;
-pub use client::{DurableError, Idempotent, Outboxes, Undelivered};
+pub use client::{DurableError, Idempotent};
 use generated::{Receiver, Sending};
+pub use listing::{Outboxes, Undelivered};
 
 /// What the code that `#[actor]` generates, and the crate for jobs, call.
 #[doc(hidden)]
 pub mod generated {
     pub use bytes::Bytes;
 
-    pub use super::courier::Receiver;
-    pub use super::ledger::{Answer, Receipt};
-    pub use super::markers::wake_senders;
-    pub use super::reminders::{EndReminder, missed_occurrences, revoke_ticket};
+    pub use super::book::Receipt;
+    pub use super::ledger::Answer;
+    pub use super::loading::load;
+    pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
     pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
     pub use super::replied::{PlainReply, Replied};
     pub use super::serving::serve;
-    pub use super::turn::{Sending, add_change, end_turn, load};
+    pub use super::sweep::wake_senders;
+    pub use super::turn::{Sending, add_change, decline_if, end_turn};
+    pub use super::waking::Receiver;
     pub use super::wire::{Occurrence, ReminderId};
 }
 
-/// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.
+/// A durable actor. `#[actor(name = "..", durable = Strict)]` implements this trait.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a durable actor",
     note = "write `#[actor(name = \"..\", durable = true)]`"
@@ -110,8 +142,11 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     /// What [`DurableCx::send`] returns. It has the actor's casts, and its calls that return nothing.
     type Sender<'a>;
 
-    /// For how many seconds the actor remembers a request ID. The option `idempotency_secs` sets this.
-    const IDEMPOTENCY_SECS: u64 = 600;
+    /// Whether the actor has [`durable = Strict`](self#strict-and-true).
+    const IS_STRICT: bool = false;
+
+    /// For how many seconds a request ID is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
+    const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { 86_400 } else { 600 };
 
     /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
     /// `removed_fields("fax", "address.county")` sets this.
@@ -152,7 +187,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
 
 /// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.
 ///
-/// The list lets an instance deliver the stored messages of its predecessor. Keep a type in it until those are delivered.
+/// The list lets an instance wake its receivers. In a store of 0.1.4, keep a type in it until its messages are delivered.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has not declared that it sends to `{B}`",
     note = "add `sends_to({B})` to the #[actor] attribute of `{Self}`"
@@ -164,9 +199,8 @@ pub trait DurableCx<A> {
     /// Sends a message when this handler commits, as in `cx.send(&to).deposit(amount)`.
     ///
     /// The message is stored in one write with the sender's state. The receiver applies it exactly once, after the earlier
-    /// messages of this sender. If the sender's node is lost, another one continues the delivery within about 5 s of taking
-    /// the key over, plus 1 s for every 5,000 senders of the kind. Undelivered messages stay in the sender's outbox, which calls can fill
-    /// to 256 KiB, or several thousand small messages.
+    /// messages of this sender. The message does not need its sender any more, and after a lost node it waits for about 5 s.
+    /// Both actors must use the same store.
     ///
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).
@@ -187,8 +221,8 @@ pub trait DurableCx<A> {
 
     /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
-    /// Messages in the outbox are still delivered. An actor that has received a durable send or an idempotent call keeps a
-    /// record with which it recognizes repeats, including the remembered replies. [`SavedStates`](crate::SavedStates) does not list it.
+    /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its request
+    /// IDs stay with their replies until they expire. A later message starts it again.
     ///
     /// # Panics
     /// In `init`.
@@ -210,5 +244,8 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
 
     fn clear_state(&self) {
         turn::in_handler(self).state.lock().book().staged.clears = true;
+        if A::IS_STRICT {
+            reminders::cancel_all(self);
+        }
     }
 }

@@ -37,6 +37,10 @@ impl Gate for Instance {
         if let Some(error) = self.exclusion() {
             return Admission::Exit(no_store(&error));
         }
+        if self.is_outdated() {
+            return Admission::Exit(no_store(&"the store was switched to rows"));
+        }
+
         let mut state = self.state.lock();
         (state.cast, state.outage) = (None, None);
         // Under the lock, so that the copy is not older than the instance's own takeover.
@@ -125,7 +129,7 @@ impl Gate for Instance {
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {
         if self.traits.is_durable {
-            self.commit_ledger();
+            self.close_book();
         }
         if std::mem::replace(&mut self.state.lock().has_exited, true) {
             return Box::pin(std::future::ready(()));

@@ -21,7 +21,7 @@ use super::record::{Answer, Body, Decode, Record};
 use crate::database::{Database, Operation, Purpose};
 use crate::error::TableError;
 use crate::service::Tables;
-use crate::store::{Attachment, StateChange, StateKey, StateWrite, StoredState};
+use crate::store::{StateChange, StateKey, StateWrite, StoredState};
 use crate::transaction::{Detached, Encoded, Tx};
 
 pub(super) struct InDatabase {
@@ -30,6 +30,8 @@ pub(super) struct InDatabase {
     key: StateKey,
     owner: AtomicU64,
     write_count: AtomicU64,
+    /// The [id](Record::is_repeat) of the latest write, or 0.
+    write_id: AtomicU64,
     has_taken_over: AtomicBool,
     /// Whether the stored value is known to be blank, with no later save in doubt.
     is_blank: AtomicBool,
@@ -46,6 +48,7 @@ impl InDatabase {
             key,
             owner: AtomicU64::new(tables.node().platform().random()),
             write_count: AtomicU64::new(0),
+            write_id: AtomicU64::new(0),
             has_taken_over: AtomicBool::new(false),
             is_blank: AtomicBool::new(false),
             removing: tokio::sync::Mutex::default(),
@@ -56,16 +59,21 @@ impl InDatabase {
         &self,
         operation: &mut Operation<'_>,
         change: StateChange,
-        attachments: Vec<Attachment>,
+        content: Detached,
     ) -> Result<(), TableError> {
         let Self { key, owner, write_count, .. } = self;
+        let Detached { attachments, rows, id, .. } = content;
+        if id != Some(self.write_id.swap(id.unwrap_or(0), Ordering::Relaxed)) {
+            write_count.fetch_add(1, Ordering::Relaxed);
+        }
+
         let write = StateWrite {
             key: key.clone(),
             owner: owner.load(Ordering::Relaxed),
-            number: write_count.fetch_add(1, Ordering::Relaxed) + 1,
+            number: write_count.load(Ordering::Relaxed),
             change,
             attachments,
-            rows: Vec::new(),
+            rows,
         };
         operation.write(&write).await
     }
@@ -74,10 +82,10 @@ impl InDatabase {
     async fn remove(
         &self,
         operation: &mut Operation<'_>,
-        attachments: Vec<Attachment>,
+        content: Detached,
     ) -> Result<(), TableError> {
         let _removing = self.removing.lock().await;
-        self.write(operation, StateChange::Remove, attachments).await?;
+        self.write(operation, StateChange::Remove, content).await?;
 
         let next = self.tables.node().platform().random();
         let takeover = || self.database.store.take_over(&self.key, None, next);
@@ -99,7 +107,7 @@ impl Record for InDatabase {
             };
             // This write also keeps an earlier one that is in doubt from being applied after the read.
             if self.write_count.load(Ordering::Relaxed) > 0 {
-                match self.write(operation, StateChange::Keep, Vec::new()).await {
+                match self.write(operation, StateChange::Keep, Detached::default()).await {
                     Ok(()) | Err(TableError::Replaced) => {}
                     Err(error) => return Err(error),
                 }
@@ -121,17 +129,17 @@ impl Record for InDatabase {
 
     fn commit<'a>(&'a self, body: Body<'a>) -> Answer<'a, ()> {
         Box::pin(async move {
-            let ((), Detached { change, attachments, .. }) = self.tables.run_detached(body)?;
+            let ((), mut content) = self.tables.run_detached(body)?;
             let operation = &mut self.database.begin();
-            let change = change.unwrap_or(StateChange::Keep);
+            let change = content.change.take().unwrap_or(StateChange::Keep);
             let was_blank = self.is_blank.swap(false, Ordering::Relaxed);
             let leaves_blank = match &change {
                 StateChange::Save(state) => is_blank(&state.bytes, state.form),
                 StateChange::Keep | StateChange::RemoveIfEmpty => was_blank,
-                StateChange::Remove => return self.remove(operation, attachments).await,
+                StateChange::Remove => return self.remove(operation, content).await,
             };
 
-            self.write(operation, change, attachments).await?;
+            self.write(operation, change, content).await?;
             self.is_blank.store(leaves_blank, Ordering::Relaxed);
             Ok(())
         })
@@ -148,6 +156,13 @@ impl Record for InDatabase {
 
     fn clear_state(&self, tx: &mut Tx<'_>) {
         self.set_state(tx, Some(&blank()));
+    }
+
+    fn is_repeat(&self, tx: &mut Tx<'_>, id: u64) -> bool {
+        if let Some(detached) = &mut tx.detached {
+            detached.id = Some(id);
+        }
+        false
     }
 
     fn owner(&self) -> Answer<'_, Owner> {
@@ -175,7 +190,7 @@ impl Record for InDatabase {
         Box::pin(async {
             let is_blank = self.is_blank.load(Ordering::Relaxed);
             let change = if is_blank { StateChange::Remove } else { StateChange::RemoveIfEmpty };
-            self.write(&mut self.database.begin(), change, Vec::new()).await
+            self.write(&mut self.database.begin(), change, Detached::default()).await
         })
     }
 

@@ -35,6 +35,10 @@ pub(super) trait Record: Send + Sync {
         self.set_state(tx, None);
     }
 
+    /// Gives a [`Record::commit`] an id, so that it takes effect once if it is repeated before any other. Returns `true` if it is
+    /// known to have done so.
+    fn is_repeat(&self, tx: &mut Tx<'_>, id: u64) -> bool;
+
     /// Reads the owner as of a moment after this call.
     fn owner(&self) -> Answer<'_, Owner>;
 

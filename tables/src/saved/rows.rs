@@ -1,4 +1,5 @@
-//! An actor's [`Record`] in the tables: a row for the state, and a row for the pid of its owner.
+//! An actor's [`Record`] in the tables: a row for the state, and a row for the pid of its owner. The id of the owner's latest
+//! commit with rows follows the pid.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use starlings_runtime::service::encode_kept;
 use super::durable::record::has_ledger;
 use super::ownership::Owner;
 use super::record::{Answer, Body, Decode, Record};
-use crate::catalog::{LIVES, STATES};
+use crate::catalog::{DURABLE_META, IS_NEW, LIVES, STATES};
 use crate::error::{PendingWrite, TableError};
 use crate::proto::keys::bytes_of;
 use crate::proto::row::Row;
@@ -36,6 +37,12 @@ impl InTables {
         Ok(Self { tables, key, pid: encode_kept(pid).map_err(TableError::BadValue)? })
     }
 
+    /// The record for a task, which owns it under a random number.
+    pub(super) fn without_instance(tables: Tables, key: Vec<u8>) -> Self {
+        let pid = (bytes_of(&tables.node().platform().random()), 0);
+        Self { tables, key, pid }
+    }
+
     fn owner_in(&self, view: &View) -> Owner {
         self.owner_by(view.rows.get(LIVES, &self.key))
     }
@@ -45,7 +52,11 @@ impl InTables {
     }
 
     fn owner_by(&self, row: Option<&Row>) -> Owner {
-        if row.is_some_and(|row| row.value() == self.pid.0) { Owner::This } else { Owner::Other }
+        if row.is_some_and(|row| row.value().starts_with(&self.pid.0)) {
+            Owner::This
+        } else {
+            Owner::Other
+        }
     }
 
     /// Runs a transaction. If its outcome is unknown, waits for it, and runs the transaction again if it was not committed.
@@ -89,6 +100,9 @@ impl Record for InTables {
         Box::pin(async move {
             let mut has_state = false;
             let mut body = |tx: &mut Tx<'_>| {
+                if tx.check_replica().is_ok() && tx.view.rows.table(LIVES).is_none() {
+                    tx.write(&DURABLE_META.into(), IS_NEW.to_vec(), Some(Encoded::default()));
+                }
                 if !self.is_owner(tx) {
                     tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
                 }
@@ -120,6 +134,15 @@ impl Record for InTables {
             tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
         }
         tx.write(&STATES.into(), self.key.clone(), state.cloned());
+    }
+
+    fn is_repeat(&self, tx: &mut Tx<'_>, id: u64) -> bool {
+        let value = [&*self.pid.0, &id.to_be_bytes()].concat();
+        let is_repeat = tx.peek(LIVES, &self.key).is_some_and(|row| row.value() == value);
+        if !is_repeat {
+            tx.write(&LIVES.into(), self.key.clone(), Some((value, self.pid.1)));
+        }
+        is_repeat
     }
 
     fn owner(&self) -> Answer<'_, Owner> {

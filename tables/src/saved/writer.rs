@@ -19,6 +19,7 @@ use super::record::Body;
 use super::write_queue::WritePermit;
 use crate::error::TableError;
 use crate::proto::{HEARTBEAT, NoQuorumCause};
+use crate::store::RowChange;
 use crate::transaction::{Encoded, Tx};
 
 /// Most changes of reminders that wait for the writer of one instance. Further ones wait in their own futures.
@@ -31,6 +32,8 @@ pub(super) struct Writer {
     /// Whether a future of `open` has been polled.
     is_awaited: bool,
     waiting: Commit,
+    /// A commit with rows that must be tried again. It may have been applied, so it is repeated unchanged, before `waiting`.
+    repeated: Option<Box<Commit>>,
     /// The casts of the commits that have been tried.
     tried_casts: Casts,
     is_running: bool,
@@ -43,6 +46,15 @@ impl Writer {
 
     const fn has_room(&self) -> bool {
         self.open.changes.len() + self.waiting.changes.len() < CHANGES_MAX
+    }
+
+    fn put_back(&mut self, mut commit: Commit) {
+        if commit.rows.is_empty() {
+            commit.append(std::mem::take(&mut self.waiting));
+            self.waiting = commit;
+        } else {
+            self.repeated = Some(Box::new(commit));
+        }
     }
 
     /// Takes all that has not been stored.
@@ -71,6 +83,27 @@ impl State {
         open.state = write;
         open.changes.extend(changes);
         open.persisted = self.output.persisted();
+    }
+
+    /// Adds rows to the write that was added last.
+    pub(super) fn add_rows(&mut self, rows: Vec<RowChange>) {
+        self.writer.open.rows.extend(rows);
+    }
+
+    fn take_commit(&mut self) -> Commit {
+        let Self { writer, durable, .. } = self;
+        if let Some(commit) = writer.repeated.take() {
+            return *commit;
+        }
+
+        let mut commit = std::mem::take(&mut writer.waiting);
+        if let Some(book) = durable {
+            // The book already has the changes of the open commit, so their jobs and rows must be in this write too.
+            commit.append(std::mem::take(&mut writer.open));
+            commit.state = Some(book.encode());
+        }
+        writer.tried_casts.append(std::mem::take(&mut commit.casts));
+        commit
     }
 
     /// Notes that the open commit has the changes of the cast that is being handled, if there is one.
@@ -198,17 +231,7 @@ impl Instance {
             let sample = timing.sample();
             let permit = WritePermit::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that commits are also merged during the wait for a permit.
-            let mut commit = {
-                let State { writer, durable, .. } = &mut *self.state.lock();
-                let mut commit = std::mem::take(&mut writer.waiting);
-                if let Some(book) = durable {
-                    // The book already has the changes of the open commit, so their jobs must be in this write too.
-                    commit.append(std::mem::take(&mut writer.open));
-                    commit.state = Some(book.encode());
-                }
-                writer.tried_casts.append(std::mem::take(&mut commit.casts));
-                commit
-            };
+            let mut commit = self.state.lock().take_commit();
             let must_pause = match permit {
                 Ok(permit) => self.write_all(&permit, commit, &timing).await,
                 Err(error) => self.finish(&mut commit, Err(error), &timing),
@@ -227,7 +250,7 @@ impl Instance {
     /// The size of the waiting commit. If there is none, the writer has stopped running.
     fn bytes_to_write(&self) -> Option<usize> {
         let State { writer, durable, .. } = &mut *self.state.lock();
-        writer.is_running = !writer.waiting.is_empty();
+        writer.is_running = !writer.waiting.is_empty() || writer.repeated.is_some();
         let bytes = durable.as_ref().map_or(0, |book| book.bytes()).max(writer.waiting.bytes());
         writer.is_running.then_some(bytes)
     }
@@ -257,6 +280,11 @@ impl Instance {
 
     async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
         let mut body = |tx: &mut Tx<'_>| {
+            if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.persisted) {
+                return Ok(());
+            }
+
+            tx.change_rows(&commit.rows)?;
             match &commit.state {
                 Some(StateWrite::Save(state)) => self.record.set_state(tx, Some(state)),
                 Some(StateWrite::Remove) if self.traits.is_durable => self.record.clear_state(tx),
@@ -310,9 +338,7 @@ impl Instance {
             }
             if self.must_retry(commit.persisted, error) {
                 commit.is_in_doubt |= !error.is_retry_safe();
-                let waiting = &mut self.state.lock().writer.waiting;
-                commit.append(std::mem::take(waiting));
-                *waiting = commit;
+                self.state.lock().writer.put_back(commit);
                 // These can fail at once.
                 return matches!(error, TableError::Database(_) | TableError::Overloaded)
                     || matches!(error, TableError::NoQuorum(NoQuorumCause::DiskFull(_)));

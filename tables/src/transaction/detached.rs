@@ -5,13 +5,16 @@ use crate::error::{TableError, counted};
 use crate::fetch::Source;
 use crate::proto::wire::Group;
 use crate::service::Tables;
-use crate::store::{Attachment, StateChange};
+use crate::store::{Attachment, RowChange, StateChange};
 use crate::transaction::{TRANSACTION_BYTES_MAX, WRITES_MAX};
 
 #[derive(Default)]
 pub(crate) struct Detached {
     pub(crate) change: Option<StateChange>,
     pub(crate) attachments: Vec<Attachment>,
+    pub(crate) rows: Vec<RowChange>,
+    /// Set if the commit may be a repetition of the previous one, which then has the same id.
+    pub(crate) id: Option<u64>,
     bytes: usize,
 }
 

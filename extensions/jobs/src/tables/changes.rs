@@ -33,6 +33,27 @@ impl QueueRows {
         })
     }
 
+    pub(super) fn cancel_reminders(
+        &self,
+        tx: &mut Tx<'_>,
+        kind: &str,
+        key: &str,
+    ) -> Result<(), TableError> {
+        self.check_format(tx)?;
+        let mut prefix = encode(&Key::Reminder {
+            kind: kind.to_owned(),
+            key: key.to_owned(),
+            name: String::new(),
+        });
+        // The last byte is the length of the name.
+        prefix.pop();
+
+        let rows = self.keys.prefix(tx, prefix)?;
+        rows.iter()
+            .filter_map(|row| JobId::at_end_of(row.value()))
+            .try_for_each(|id| self.cancel(tx, id).map(drop))
+    }
+
     /// Creates the queue, or raises its format, so that an older build cannot drop the fields that it does not know.
     pub(super) fn register(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
         match self.check_format(tx)? {

@@ -70,6 +70,15 @@ impl QueueStore for QueueInTables {
         self.rows.apply(tx, change)
     }
 
+    fn cancel_reminders_within(
+        &self,
+        tx: &mut Tx<'_>,
+        kind: &str,
+        key: &str,
+    ) -> Result<(), TableError> {
+        self.rows.cancel_reminders(tx, kind, key)
+    }
+
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>> {
         self.transaction(move |tx| self.rows.status(tx, id))
     }

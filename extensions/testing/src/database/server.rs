@@ -1,18 +1,22 @@
 //! The contents of a simulated database. Each method is one operation of [`Store`](starlings::store::Store).
 
 use starlings::store::{
-    Acquired, Claim, DatabaseError, HeldKey, Loaded, LockSpace, Renewal, Renewed, SESSION_TIME,
-    StateChange, StateKey, StateRange, StoredState,
+    Acquired, Claim, DatabaseError, DurableFormat, HeldKey, Loaded, LockSpace, Renewal, Renewed,
+    RowChange, SESSION_TIME, StateChange, StateKey, StateRange, StoredState,
 };
 use starlings::tables::Token;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use tokio::time::Instant;
+
+use super::rows::Rows;
 
 pub(super) struct Server {
     index: usize,
     /// When the current request has arrived.
     now: Instant,
     states: OrdMap<StateKey, Record>,
+    pub(super) format: DurableFormat,
+    pub(super) rows: Rows,
     /// When each session expires.
     sessions: OrdMap<u64, Instant>,
     pub(super) held: Vec<HeldKey>,
@@ -35,6 +39,8 @@ impl Server {
             index,
             now: Instant::now(),
             states: OrdMap::new(),
+            format: DurableFormat::Undecided,
+            rows: Rows::default(),
             sessions: OrdMap::new(),
             held: Vec::new(),
             token: Token { epoch: 1, version: 0 },
@@ -75,11 +81,14 @@ impl Server {
         owner: u64,
         number: u64,
         change: StateChange,
-    ) -> Option<u64> {
-        let record = self.states.get_mut(key)?;
+        rows: Vec<RowChange>,
+    ) -> Result<Option<u64>, DatabaseError> {
+        let Some(record) = self.states.get_mut(key) else { return Ok(None) };
         if record.owner != owner || record.number >= number {
-            return Some(record.owner);
+            return Ok(Some(record.owner));
         }
+
+        self.rows.change(rows)?;
         record.number = number;
         match change {
             StateChange::Save(state) => record.state = Some(state),
@@ -87,7 +96,12 @@ impl Server {
             StateChange::Remove | StateChange::RemoveIfEmpty => drop(self.states.remove(key)),
             StateChange::Keep => {}
         }
-        Some(owner)
+        Ok(Some(owner))
+    }
+
+    pub(super) fn kinds(&self) -> Vec<String> {
+        let kinds: OrdSet<_> = self.states.keys().map(|key| &*key.kind).collect();
+        kinds.into_iter().map(str::to_owned).collect()
     }
 
     pub(super) fn states(&self, range: &StateRange) -> Vec<(String, StoredState)> {

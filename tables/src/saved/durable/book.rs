@@ -1,29 +1,32 @@
 //! What an instance of a durable actor keeps in memory, and how it is passed to the writer.
 //!
 //! Invariant: each write is the whole state and the whole ledger. The writer takes both under the instance's lock, under which a
-//! handler's changes are added as a whole, together with the jobs of all those handlers.
+//! handler's changes are added as a whole, together with the jobs and rows of all those handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::BoxFuture;
 use tokio::time::timeout;
 
-use super::courier::Receiver;
-use super::ledger::{Address, Ledger};
-use super::markers::Marker;
+use super::backlog::Backlogs;
+use super::embedded::Marker;
+use super::expiry::StoreClock;
+use super::inbox::Inbox;
+use super::ledger::{Address, Answer, Ledger};
 use super::record::join;
-use super::wire::{Message, Ticket, encode};
+use super::requests::Requests;
+use super::stored::millis;
+use super::sweep::SWEEP_INTERVAL;
+use super::waking::Receiver;
+use super::wire::{LineId, Message, Ticket};
 use crate::saved::commit::{Change, StateWrite};
 use crate::saved::fields::UnknownFields;
 use crate::saved::instance::{Instance, State};
 use crate::transaction::Encoded;
 
-/// How long a change of the ledger that may be lost waits for a handler's commit to include it. A longer time saves writes, but
-/// keeps more lines and marks in each of them.
-const LAZY_WAIT: Duration = Duration::from_millis(200);
-
-/// Most bytes of the jobs of one handler. When the commits that are not stored have as many, the actor begins no further message,
-/// so that one write always fits into a transaction.
+/// Most bytes of the jobs of one handler. When the commits that are not stored have as many in jobs and rows, the actor begins no
+/// further message, so that one write always fits into a transaction.
 pub(super) const CHANGES_BYTES_MAX: usize = 512 << 10;
 
 #[derive(Default)]
@@ -36,13 +39,47 @@ pub(in crate::saved) struct Book {
     pub(super) unknown: Option<Box<UnknownFields>>,
     /// Whether the ledger has changes that are in no commit.
     pub(super) is_dirty: bool,
-    /// The bytes of the jobs that were added since all commits were last stored.
+    /// The bytes of the jobs and rows that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
     /// Oldest first, and at most one for each job.
     pub(super) tickets: Vec<Ticket>,
     pub(super) marker: Marker,
     pub(super) receivers: &'static [Receiver],
+    /// Set if the instance uses rows. Its ledger is then empty.
+    pub(super) in_rows: Option<Arc<InRows>>,
+    pub(super) inbox: Inbox,
+    pub(super) requests: Requests,
+    /// Set until the instance exits.
+    pub(super) resume: Option<Resume>,
+    /// How many of its messages the actor has handled.
+    pub(super) resume_count: u64,
+}
+
+pub(super) struct InRows {
+    /// The actor's own type.
+    pub(super) receiver: Receiver,
+    pub(super) retention: Duration,
+    pub(super) clock: Arc<StoreClock>,
+    pub(super) backlogs: Arc<Backlogs>,
+}
+
+/// Puts `Request::Resume` into the instance's own mailbox. Returns `false` if that is closed.
+pub(super) type Resume = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
+
+/// What a commit records about the message that its handler has applied.
+#[derive(Debug)]
+pub enum Receipt {
+    /// An ordinary cast or an event, which a rollback loses.
+    None,
+    /// An ordinary call. Nothing is recorded either.
+    Reply,
+    /// A durable send, as its line and its number.
+    Mark(LineId, u64),
+    /// A durable send, as the key of its row.
+    Row(Vec<u8>),
+    /// An idempotent call.
+    Answer(Answer),
 }
 
 /// What the running handler has asked for.
@@ -52,6 +89,8 @@ pub(super) struct Staged {
     pub(super) changes: Vec<Change>,
     pub(super) changes_bytes: usize,
     pub(super) clears: bool,
+    /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
+    pub(super) is_declined: bool,
     /// Ends the reminder that is being handled, if the turn commits anything.
     pub(super) ending: Option<Change>,
     /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
@@ -65,14 +104,12 @@ impl Book {
 
     /// An upper bound on the bytes of the next write.
     pub(in crate::saved) fn bytes(&self) -> usize {
-        self.current().0.len() + self.ledger.sizes.all
+        self.current().0.len() + self.ledger.sizes.all + self.changes_bytes
     }
 
     /// Encodes the value for a write, which stands for all commits so far.
     pub(in crate::saved) fn encode(&mut self) -> StateWrite {
-        self.marker.is_needed |= !self.ledger.lines.is_empty();
-        self.ledger.measure();
-        let ledger = if self.ledger.is_empty() { Vec::new() } else { encode(&self.ledger) };
+        let ledger = self.encode_ledger();
         join(self.state.as_ref(), &ledger).map_or(StateWrite::Remove, StateWrite::Save)
     }
 }
@@ -95,38 +132,40 @@ impl State {
 }
 
 impl Instance {
-    /// Changes the ledger in memory. The next commit includes the change.
-    pub(super) fn change_ledger<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
-        let mut state = self.state.lock();
-        let book = state.book();
-        book.is_dirty = true;
-        change(&mut book.ledger)
+    pub(super) fn in_rows(&self) -> Option<Arc<InRows>> {
+        self.state.lock().book().in_rows.clone()
     }
 
-    /// Commits the changes of the ledger, if there are any and the instance can still write.
-    pub(in crate::saved) fn commit_ledger(self: &Arc<Self>) {
-        // After a failure the instance exits, and its output gate fails all replies.
-        let _ = self.add_to_commit(|state| {
-            if !state.has_exited && std::mem::take(&mut state.book().is_dirty) {
-                state.add_persisted(None, Vec::new());
+    /// Lets the actor handle what a task has read for it. Returns `false` if the actor takes no more messages.
+    pub(super) async fn resume_until(&self, is_done: fn(&Book) -> bool) -> bool {
+        loop {
+            let (resume, count) = {
+                let mut state = self.state.lock();
+                let book = state.book();
+                if is_done(book) {
+                    return true;
+                }
+                (book.resume.clone(), book.resume_count)
+            };
+            let Some(resume) = resume else { return false };
+            if !resume().await {
+                return false;
             }
-            Ok(())
-        });
+
+            // The overflow policy of the mailbox may drop the message.
+            let has_run = |state: &State| {
+                state.durable.as_ref().is_none_or(|book| book.resume_count != count)
+            };
+            let _ = timeout(SWEEP_INTERVAL, self.until(|state| state.has_exited || has_run(state)))
+                .await;
+        }
     }
 
-    /// Waits until the ledger is stored, preferably by a handler's commit. Returns `false` if it never will be.
-    pub(super) async fn store_lazily(self: &Arc<Self>) -> bool {
-        let number = {
-            let mut state = self.state.lock();
-            state.output.persisted() + u64::from(state.book().is_dirty)
-        };
-        if let Ok(is_stored) = timeout(LAZY_WAIT, self.is_stored(number)).await {
-            return is_stored;
-        }
-        if self.state.lock().output.persisted() < number {
-            self.commit_ledger();
-        }
-        self.is_stored(number).await
+    /// The instance is about to exit.
+    pub(in crate::saved) fn close_book(self: &Arc<Self>) {
+        self.commit_ledger();
+        let _resume = self.state.lock().book().resume.take();
+        self.return_calls();
     }
 
     /// Waits for the outcome of the commit with this number.
@@ -140,8 +179,7 @@ impl Instance {
         self.state.lock().output.is_durable(number)
     }
 
-    /// The time for the ledger.
     pub(super) fn wall_clock_ms(&self) -> u64 {
-        u64::try_from(self.tables.node().platform().wall_clock().as_millis()).unwrap_or(u64::MAX)
+        millis(self.tables.node().platform().wall_clock())
     }
 }

@@ -13,14 +13,14 @@ use starlings_runtime::Cx;
 use tokio::sync::oneshot;
 
 use super::Durable;
-use super::book::{Book, Staged};
-use super::ledger::Receipt;
+use super::book::{Book, Receipt, Staged};
 use super::serving::apply;
-use super::turn::instance_of;
+use super::turn::{add_change, instance_of};
 use super::wire::{Message, Occurrence, ReminderId, Response, Ticket};
 use crate::error::TableError;
 use crate::saved::commit::Change;
 use crate::saved::instance::Instance;
+use crate::store::StateKey;
 use crate::transaction::Tx;
 
 /// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
@@ -34,6 +34,10 @@ thread_local! {
 #[derive(Debug)]
 pub struct EndReminder(pub End);
 
+/// The extension of a node that cancels all reminders of an actor.
+#[derive(Debug)]
+pub struct CancelReminders(pub fn(&mut Tx<'_>, &StateKey) -> Result<(), TableError>);
+
 type End = fn(&mut Tx<'_>, &ReminderId, Option<&[u8]>) -> Result<(), TableError>;
 
 /// Returns [`Occurrence::missed`] for the message that this thread is decoding. A `Reminder` cannot carry the number itself, because
@@ -46,6 +50,15 @@ pub fn missed_occurrences() -> u64 {
 /// Revokes the tickets of the reminders that the running handler changes. After a rollback, the worker only has to ask again.
 pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) -> bool) {
     instance_of(cx).state.lock().book().tickets.retain(|ticket| !is_changed(&ticket.reminder));
+}
+
+/// Adds the cancellation of all reminders to the turn. An actor on a node without `Reminders` cannot have set any.
+pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
+    if let Some(cancel) = cx.node().find_extension::<CancelReminders>() {
+        let key = instance_of(cx).key.clone();
+        add_change(cx, crate::KEY_BYTES_MAX, move |tx| cancel.0(tx, &key));
+        revoke_ticket(cx, |_| true);
+    }
 }
 
 /// Runs the handler of a reminder. A handler that has no effect leaves the job alone, because it may only be a query before the

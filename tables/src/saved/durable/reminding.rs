@@ -120,7 +120,8 @@ impl Reminding {
                 | Response::Done
                 | Response::Applied { .. }
                 | Response::Stale { .. }
-                | Response::RequestIdReused => return Err(CallError::Overloaded.into()),
+                | Response::RequestIdReused
+                | Response::NotBegun => return Err(CallError::Overloaded.into()),
             }
         }
         Ok(None)

@@ -7,96 +7,86 @@ use starlings_runtime::service::{Form, HoldingEffects, NAMED_FORM, catch_handler
 use starlings_runtime::{CallError, Cx, Reply};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Durable;
-use super::ledger::{Answer, Receipt};
+use super::book::Receipt;
+use super::ledger::Answer;
 use super::reminders::remind;
-use super::turn::{end_turn, instance_of};
-use super::wire::{LineId, Message, Request, Response, encode};
+use super::requests::{self, Call};
+use super::turn::{decline_if, end_turn, instance_of};
+use super::wire::{Message, Request, Response, encode};
+use super::{Durable, embedded, receiving};
+
+/// Most stored messages and calls that an actor handles before the next message of its mailbox.
+const RESUME_LEN_MAX: usize = 64;
 
 /// Answers an encoded `Request`.
 pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx: &mut Cx<A>) {
     let instance = instance_of(cx);
-    let done_if = |is_done: bool| {
-        instance.commit_ledger();
-        if is_done { Response::Done } else { Response::Refused(String::new()) }
-    };
+    let has_rows = instance.in_rows().is_some();
     let response = match postcard::from_bytes(request) {
-        Ok(Request::Deliver { line, stamp, first, messages }) => {
-            deliver(actor, cx, (line, stamp), first, &messages).unwrap_or_else(|refusal| refusal)
+        Ok(Request::Call { request_id, message }) if has_rows => {
+            return requests::on_call(&instance, actor, cx, Call { request_id, message, reply });
         }
-        Ok(Request::Call { request_id, message }) => {
-            call(actor, cx, request_id, &message).map_or_else(|refusal| refusal, Response::Reply)
+        Ok(Request::Read { channels }) => {
+            if has_rows {
+                instance.on_woken(channels);
+            }
+            Response::Done
         }
-        Ok(Request::Release { line, stamp }) => {
-            instance.change_ledger(|ledger| ledger.release(line, stamp));
-            cx.node().run(async move {
-                if instance.store_lazily().await {
-                    reply.send(encode(&Response::Done).into());
-                }
-            });
-            return;
-        }
-        Ok(Request::Wake { marker }) => {
-            instance.change_ledger(|_| ());
-            let is_own = instance.state.lock().book().marker.id == marker;
-            done_if(!is_own)
-        }
-        Ok(Request::Repair { line, number, discards }) => {
-            done_if(instance.change_ledger(|ledger| ledger.repair(line, number, discards)))
-        }
+        Ok(Request::Resume) => resume(actor, cx),
         Ok(Request::Watch(ticket)) => instance.watch(ticket),
         Ok(Request::Remind { ticket, occurrence, message }) => {
             remind(actor, cx, ticket, &occurrence, message.as_ref())
                 .unwrap_or_else(|refusal| refusal)
         }
+
+        Ok(Request::Deliver { .. } | Request::Release { .. } | Request::Repair { .. }) if has_rows => {
+            Response::Refused("the receiver's store keeps durable messages as rows, and the sender must use the same store".to_owned())
+        }
+        Ok(Request::Call { request_id, message }) => embedded::call(actor, cx, &request_id, &message),
+        Ok(Request::Deliver { line, stamp, first, messages }) => {
+            embedded::deliver(actor, cx, (line, stamp), first, &messages).unwrap_or_else(|refusal| refusal)
+        }
+        Ok(Request::Release { line, stamp }) => return embedded::release(&instance, line, stamp, reply),
+        Ok(Request::Wake { marker }) => embedded::wake(&instance, marker),
+        Ok(Request::Repair { line, number, discards }) => embedded::repair(&instance, line, number, discards),
         Err(_) => Response::Refused("the request is that of a later release".to_owned()),
     };
     reply.send(encode(&response).into());
 }
 
-/// Applies the new messages of a delivery, up to the first that fails. Gaps are allowed, since only a discard leaves one.
-fn deliver<A: Durable>(
-    actor: &mut A,
-    cx: &mut Cx<A>,
-    (line, stamp): (LineId, u64),
-    first: u64,
-    messages: &[Message],
-) -> Result<Response, Response> {
+/// Handles the calls and the messages that were read, in turns.
+fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> Response {
     let instance = instance_of(cx);
-    let mark = instance.state.lock().book().ledger.admit(line, stamp)?;
-    let mut through = mark;
-    for (number, message) in (first..=u64::MAX).zip(messages).filter(|(number, _)| *number > mark) {
-        match apply(actor, cx, message, &mut |_, _| Receipt::Mark(line, number)) {
-            Ok(_) => through = number,
-            Err(refusal) if through < first => return Err(refusal),
-            // The sender's next request meets the failure again.
-            Err(_) => break,
-        }
-        if cx.has_next_event() || instance.state.lock().is_full() {
+    for turn in 0..RESUME_LEN_MAX {
+        let has_handled = (turn % 2 == 0 && requests::handle_next(&instance, actor, cx))
+            || receiving::handle_next(&instance, actor, cx)
+            || requests::handle_next(&instance, actor, cx);
+        if !has_handled || cx.has_next_event() || instance.state.lock().is_full() {
             break;
         }
     }
-    Ok(Response::Applied { through })
+
+    instance.state.lock().book().resume_count += 1;
+    instance.changed.notify_waiters();
+    Response::Done
 }
 
-/// Returns the reply of the handler, or the response if that has not run.
-fn call<A: Durable>(
+/// Runs the handler of a call whose request ID is new.
+pub(super) fn apply_call<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
-    request_id: String,
+    request_id: &str,
     message: &Message,
-) -> Result<Bytes, Response> {
-    let instance = instance_of(cx);
-    let (digest, now) = (digest(message), instance.wall_clock_ms());
-    let known = instance.state.lock().book().ledger.recall(&request_id, digest, now);
-    known.map_or(Ok(()), Err)?;
-    apply(actor, cx, message, &mut |reply, _| {
-        Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, at: 0 })
-    })
+) -> Response {
+    let digest = digest(message);
+    let mut receipt = |reply, _| {
+        Receipt::Answer(Answer { request_id: request_id.to_owned(), digest, reply, at: 0 })
+    };
+    apply(actor, cx, message, &mut receipt).map_or_else(|refusal| refusal, Response::Reply)
 }
 
 /// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
-fn digest(Message { method, arguments }: &Message) -> u64 {
+pub(super) fn digest(Message { method, arguments }: &Message) -> u64 {
     // Each argument is its name, its form and its value. `0xC0` is MessagePack's `nil`.
     let (mut digest, mut rest) = (xxh3_64(method.as_bytes()), &**arguments);
     while let Ok((argument, next)) = postcard::take_from_bytes::<(&str, Form, &[u8])>(rest) {
@@ -135,6 +125,7 @@ pub(super) fn apply<A: Durable>(
     });
     let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
     let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
+    decline_if(cx, A::IS_STRICT && is_err);
     let receipt = reply.clone().map(|reply| receipt(reply, is_err));
     match end_turn(turn, actor, cx, true, receipt).and(reply) {
         Ok(reply) => Ok(reply),

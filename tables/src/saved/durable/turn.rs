@@ -1,66 +1,41 @@
-//! The start of a durable actor, and its turns. A turn is one run of a handler, which is committed or rolled back as a whole.
+//! The turns of a durable actor. A turn is one run of a handler, which is committed or rolled back as a whole.
 //!
 //! Nobody receives the `Err` of a cast, so a commit would consume a durable send whose sender has already been debited.
-//! It rolls the handler back instead, and the message stays in its outbox; a receiver that declines a message must
+//! It rolls the handler back instead, and the message stays stored; a receiver that declines a message must
 //! return `Ok` and send an answer. `cx.send` and `cx.enqueue` return no error, because `self.balance -= n; send()?` in
 //! a call would commit the debit alone. If they fail, they roll the handler back too.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::service::{Form, Gate as _, HoldingEffects, Problem};
+use starlings_runtime::service::{Gate as _, HoldingEffects, Problem};
 use starlings_runtime::service::{encode_with, holds_effects, refuse_commit};
 use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, report_error};
 use tokio::sync::oneshot;
 
 use super::Durable;
-use super::book::{Book, CHANGES_BYTES_MAX, Staged};
-use super::ledger::{Address, Ledger, Receipt};
-use super::record::{Parts, split};
+use super::book::{CHANGES_BYTES_MAX, Receipt, Staged};
+use super::ledger::Address;
 use super::wire::Message;
 use crate::error::TableError;
 use crate::saved::commit::{Casts, Change};
-use crate::saved::fields::Loaded;
-use crate::saved::instance::Instance;
+use crate::saved::instance::{Instance, State};
 use crate::transaction::{Encoded, Tx};
 
-/// Makes an instance the owner of its record, and returns the stored state, or else the first one.
-pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
-    let instance = Instance::of(cx).map_err(ExitReason::error)?;
-    instance.note_loaded_type::<A>();
-    let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
-    let node = instance.tables.node();
-    let decode = |bytes: &[u8], form: Form| -> Result<(Option<Loaded<A>>, Ledger), String> {
-        let Parts { state, ledger } = split(bytes, form);
-        let state = state.map(|(bytes, form)| instance.load_fields(bytes, form, A::REMOVED_FIELDS));
-        Ok((state.transpose()?, Ledger::decode(ledger)?))
-    };
-    let loaded = instance.take_over_as(decode).await.map_err(ExitReason::error)?;
-    let (stored, ledger) = loaded.unwrap_or_default();
-    let (actor, state, unknown) = match stored {
-        Some(Loaded { actor, state, unknown }) => (actor, Some(state), unknown),
-        // The first state is decoded too, so that it is the same as after a rollback.
-        None => (node.read_kept(&first.0, first.1).map_err(ExitReason::error)?, None, None),
-    };
-    let lines = ledger.lines.keys().copied().collect();
-    let mut book =
-        Book { ledger, state, first, unknown, receivers: A::RECEIVERS, ..Book::default() };
-    book.marker.id = node.platform().random();
-    book.ledger.retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
-    book.ledger.measure();
-    *instance.state.lock().book() = book;
-    instance.start_lines(lines);
-    Ok(actor)
+/// What a turn commits, besides its messages and its receipt.
+pub(super) struct Update {
+    /// The state, if it has changed.
+    pub(super) encoded: Option<Encoded>,
+    pub(super) clears: bool,
+    has_output: bool,
+    changes: Vec<Change>,
+    pub(super) changes_bytes: usize,
 }
 
-impl Ledger {
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let damaged = |error| format!("the outbox beside the state cannot be read: {error}");
-        if bytes.is_empty() {
-            Ok(Self::default())
-        } else {
-            postcard::from_bytes(bytes).map_err(damaged)
-        }
+/// Makes the running turn roll back, although its reply is sent and remembered.
+pub fn decline_if<A: Durable>(cx: &Cx<A>, is_err: bool) {
+    if is_err {
+        instance_of(cx).state.lock().book().staged.is_declined = true;
     }
 }
 
@@ -82,24 +57,34 @@ pub fn end_turn<A: Durable>(
     let has_unknown = unknown.is_some();
     staged.has_effects = !effects.actions.is_empty();
     let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
+    let is_declined = staged.is_declined;
+
     let outcome = receipt.and_then(|receipt| {
+        if is_declined {
+            return instance.commit_turn(None, Staged::default(), receipt);
+        }
         effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
         let state = (may_change && !clears).then(|| instance.encode_fields(actor, &mut unknown));
         instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
     });
-    if has_unknown && outcome.is_ok() {
+
+    let is_undone = is_declined || outcome.is_err();
+    if has_unknown && !is_undone {
         instance.state.lock().book().unknown = if clears { None } else { unknown };
     }
-    if clears || outcome.is_err() {
+    if clears || is_undone {
         let (bytes, form) = instance.state.lock().book().current().clone();
         match cx.node().read_kept(&bytes, form) {
             Ok(committed) => *actor = committed,
             Err(why) => cx.stop(ExitReason::error(why)),
         }
     }
+
     if let Err(error) = &outcome {
-        cx.undo_effects(effects);
         instance.report_rollback(A::NAME, error, has_caller);
+    }
+    if is_undone {
+        cx.undo_effects(effects);
     } else if !effects.actions.is_empty() {
         let release = |()| effects.actions.into_iter().for_each(|action| action());
         instance.hold(Box::new(move |stored| _ = stored.map(release)));
@@ -108,7 +93,7 @@ pub fn end_turn<A: Durable>(
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
-fn call_error(error: TableError) -> CallError {
+pub(super) fn call_error(error: TableError) -> CallError {
     match error {
         TableError::TooLarge { size, size_max, .. } => {
             CallError::TooLarge { bytes: size, bytes_max: size_max }
@@ -118,12 +103,34 @@ fn call_error(error: TableError) -> CallError {
     }
 }
 
+impl State {
+    pub(super) fn add_turn(
+        &mut self,
+        Update { encoded, clears, has_output, changes, changes_bytes }: Update,
+    ) {
+        let book = self.book();
+        // Messages and jobs may depend on the first state, which `init` need not return again.
+        let kept = || book.state.take().or_else(|| has_output.then(|| book.first.clone()));
+        book.state = encoded.or_else(kept).filter(|_| !clears);
+
+        self.add_changes(changes, changes_bytes);
+        self.count_cast();
+    }
+
+    /// Asks for a commit, whose jobs and rows have this many further bytes.
+    pub(super) fn add_changes(&mut self, changes: Vec<Change>, bytes: usize) {
+        let unstored = if self.is_all_stored() { 0 } else { self.book().changes_bytes };
+        self.book().changes_bytes = unstored + bytes;
+        self.add_persisted(None, changes);
+    }
+}
+
 impl Instance {
     /// `encoded` is the state, unless the handler cannot have changed it.
     pub(super) fn commit_turn(
         self: &Arc<Self>,
         encoded: Option<Encoded>,
-        Staged { sends, mut changes, changes_bytes, clears, ending, has_effects }: Staged,
+        Staged { sends, mut changes, changes_bytes, clears, ending, has_effects, .. }: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
         let has_output = !sends.is_empty() || !changes.is_empty();
@@ -140,30 +147,18 @@ impl Instance {
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
+
+        let is_from_outside =
+            matches!(receipt, Receipt::Reply | Receipt::Answer(_)) && ending.is_none();
         changes.extend(ending);
-        let (mut opened, now) = (Ok(Vec::new()), self.wall_clock_ms());
-        let open = &mut || (self.tables.node().platform().random(), now);
-        let added = self.add_to_commit(|state| {
-            let is_all_stored = state.is_all_stored();
-            let book = state.book();
-            let bytes =
-                if clears { 0 } else { encoded.as_ref().unwrap_or_else(|| book.current()).0.len() };
-            book.ledger.age(now, false);
-            opened = book.ledger.record(bytes, (sends, receipt), open);
-            if opened.is_ok() {
-                // Messages and jobs may depend on the first state, which `init` need not return again.
-                let kept = || book.state.take().or_else(|| has_output.then(|| book.first.clone()));
-                book.state = encoded.or_else(kept).filter(|_| !clears);
-                book.changes_bytes =
-                    changes_bytes + if is_all_stored { 0 } else { book.changes_bytes };
-                book.is_dirty = false;
-                state.add_persisted(None, changes);
-                state.count_cast();
-            }
-            Ok(())
-        });
-        added.map_err(call_error)?;
-        opened.map(|lines| self.start_lines(lines))
+        let update = Update { encoded, clears, has_output, changes, changes_bytes };
+        let Some(in_rows) = self.in_rows() else {
+            return self.commit_embedded(update, sends, receipt);
+        };
+        if is_from_outside {
+            self.check_backlogs(&in_rows, &sends)?;
+        }
+        self.commit_rows(&in_rows, update, sends, receipt)
     }
 
     fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
@@ -171,7 +166,8 @@ impl Instance {
         let mut casts = Casts::default();
         self.state.lock().cast.take().into_iter().for_each(|method| casts.add(method, 1));
         let is_full = *error == CallError::Overloaded;
-        let why = if is_full { "the outbox is full".to_owned() } else { error.to_string() };
+        let why =
+            if is_full { "too many messages are waiting".to_owned() } else { error.to_string() };
         self.report_lost_casts(&casts, &why);
         let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
         report_error!(node, problem, is_logged: !(is_full && has_caller), "a handler of a durable actor was rolled back",

@@ -4,11 +4,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::stored::Channel;
+
 /// Identifies a [`Line`](super::ledger::Line). It is random, so no counter has to outlive a record.
 pub(super) type LineId = u64;
 
 /// A message for a handler. It is stored too.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Message {
     pub(super) method: String,
     /// With their names.
@@ -31,6 +33,10 @@ pub(super) enum Request {
     Watch(Ticket),
     /// If the ticket is still kept, apply this message and end the reminder. Without a message, only end it.
     Remind { ticket: u64, occurrence: Occurrence, message: Option<Message> },
+    /// These channels may have messages.
+    Read { channels: Vec<Channel> },
+    /// Handle what was read. Only the instance itself sends this.
+    Resume,
 }
 
 /// Shows that an instance has not changed a [reminder](super::reminders) since a worker has read its job.
@@ -70,7 +76,7 @@ pub(super) enum Response {
     Stale {
         floor: u64,
     },
-    /// The receiver's ledger has no room at present.
+    /// A limit is reached at present.
     Full,
     /// Nothing was done, for this reason.
     Refused(String),
@@ -80,6 +86,8 @@ pub(super) enum Response {
     Ended(Bytes),
     /// The instance does not have the ticket, and has done nothing.
     NoTicket,
+    /// The instance is exiting, and has not run the call.
+    NotBegun,
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

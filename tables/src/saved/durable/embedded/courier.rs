@@ -7,58 +7,15 @@
 //! type after a restart.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
-use starlings_runtime::service::{Namespace, Problem, backoff_delay};
-use starlings_runtime::{BoxFuture, Node, REF_TIMEOUT_DEFAULT, RefError, Target, report_error};
+use starlings_runtime::service::{AskGate, Problem, backoff_delay};
+use starlings_runtime::{REF_TIMEOUT_DEFAULT, RefError, report_error};
 use tokio::time::{Instant, timeout};
 
-use super::Durable;
-use super::ledger::{Address, Line};
-use super::wire::{LineId, Request, Response, encode};
+use crate::saved::durable::ledger::{Address, Line};
+use crate::saved::durable::stored::{RETRY_FIRST, RETRY_MAX};
+use crate::saved::durable::wire::{LineId, Request, Response};
 use crate::saved::instance::{Instance, State};
-
-/// The first and the longest pause after a delivery has failed.
-const RETRY_FIRST: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(60);
-
-type Call = fn(&Node, (Namespace, String), Bytes) -> BoxFuture<'static, Result<Bytes, RefError>>;
-
-/// Calls the hidden method of one actor type.
-#[derive(Debug, Clone, Copy)]
-pub struct Receiver {
-    name: &'static str,
-    call: Call,
-}
-
-impl Receiver {
-    /// The receiver for an actor type.
-    #[must_use]
-    pub const fn of<A: Durable>() -> Self {
-        let call: Call =
-            |node, to, request| A::request(Target::at::<A>(node, to), request).into_future();
-        Self { name: A::NAME, call }
-    }
-
-    pub(super) async fn ask(
-        self,
-        node: &Node,
-        to: (Namespace, String),
-        request: &Request,
-    ) -> Result<Response, RefError> {
-        Ok(Response::decode(&(self.call)(node, to, encode(request).into()).await?))
-    }
-}
-
-impl std::fmt::Display for Address {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.namespace {
-            Namespace::Kind(kind) => write!(f, "{kind}/{}", self.key),
-            Namespace::Scope(_) => f.write_str(&self.key),
-        }
-    }
-}
 
 impl State {
     fn line(&self, id: LineId) -> Option<&Line> {
@@ -101,6 +58,7 @@ impl Instance {
                     Response::Full
                     | Response::Reply(_)
                     | Response::RequestIdReused
+                    | Response::NotBegun
                     | Response::Ended(_)
                     | Response::NoTicket,
                 ) => (
@@ -109,6 +67,11 @@ impl Instance {
                 ),
                 Err(error) => (error.to_string(), false),
             };
+            if self.traits.will_be_restarted && self.tables.check_for_rows().await {
+                self.tables.node().notify(&self.pid, AskGate);
+                return;
+            }
+
             // A receiver that is only moving to another node is not reported.
             let is_reported =
                 failing_since.get_or_insert(sent_at).elapsed() >= REF_TIMEOUT_DEFAULT || is_refusal;
@@ -156,7 +119,7 @@ impl Instance {
                 to.actor
             )));
         };
-        receiver.ask(self.tables.node(), (to.namespace.clone(), to.key.clone()), request).await
+        receiver.ask(self.tables.node(), to.parts(), request).await
     }
 
     /// Reports a failure, and stores it for the listing. It is logged only if it is new.

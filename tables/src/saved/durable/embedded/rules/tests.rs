@@ -1,8 +1,9 @@
+use bytes::Bytes;
 use starlings_runtime::service::splitmix64;
 
-use super::super::record::{join, split};
-use super::super::wire::encode;
 use super::*;
+use crate::saved::durable::record::{join, split};
+use crate::saved::durable::wire::encode;
 
 fn send(number: u8) -> (Address, Message) {
     let to = Address { actor: "a".into(), namespace: Namespace::Kind("k".into()), key: "r".into() };

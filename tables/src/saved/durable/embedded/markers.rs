@@ -8,18 +8,17 @@
 
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Duration;
 
 use starlings_runtime::service::{HoldsKey, Namespace, Problem};
-use starlings_runtime::{AnyPid, Node};
+use starlings_runtime::{AnyPid, Node, RefError};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::Durable;
-use super::courier::Receiver;
-use super::wire::{Request, Response};
 use crate::error::TableError;
 use crate::saved::SavedStates;
+use crate::saved::durable::sweep::SWEEP_INTERVAL;
+use crate::saved::durable::waking::Receiver;
+use crate::saved::durable::wire::{Request, Response};
 use crate::saved::instance::{Instance, record_of};
 use crate::saved::record::Body;
 use crate::saved::write_queue::WritePermit;
@@ -30,10 +29,6 @@ use crate::transaction::Tx;
 /// The kind under which markers are stored. The key of one is the kind of its actor, a slash, and its id.
 const KIND: &str = "starlings.senders";
 
-/// The pause between two sweeps, in which a host looks for senders without an instance. Their messages may wait this long after a
-/// failover. A hundredth of it separates the pages of one sweep, so a host reads at most 20 pages a second.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-
 /// How many markers are read at once, which is also the most senders that one host wakes at a time.
 const PAGE_LEN: usize = 256;
 
@@ -41,7 +36,7 @@ const PAGE_LEN: usize = 256;
 type Value = (String, AnyPid);
 
 #[derive(Default, Clone, Copy)]
-pub(super) struct Marker {
+pub(in crate::saved::durable) struct Marker {
     pub(super) id: u64,
     pub(super) is_needed: bool,
     is_written: bool,
@@ -116,20 +111,27 @@ pub(super) async fn next_page(
     Ok(page)
 }
 
-/// The task with which a host starts the senders of its shards that have no instance.
-pub async fn wake_senders<A: Durable>(node: Node, kind: String, holds: HoldsKey) {
+/// The task with which a host starts the senders of its shards that have no instance. It reads at most 20 pages a second.
+///
+/// It continues after the switch, because an instance that was paused may still commit an outbox.
+pub(in crate::saved::durable) async fn wake_senders(
+    node: &Node,
+    kind: &str,
+    holds: &HoldsKey,
+    sender: Receiver,
+) {
     let (slots, mut after) = (Arc::new(Semaphore::new(PAGE_LEN)), String::new());
     loop {
         sleep(if after.is_empty() { SWEEP_INTERVAL } else { SWEEP_INTERVAL / 100 }).await;
         // The actors report a store that cannot be read, since they cannot start either.
-        let page = next_page(&Tables::of(&node), &kind, &mut after).await.unwrap_or_default();
+        let page = next_page(&Tables::of(node), kind, &mut after).await.unwrap_or_default();
         if page.len() < PAGE_LEN {
             after.clear();
         }
         for (name, (key, pid)) in page {
             if !(pid.is_local() && node.is_alive(&pid)) && holds(&key) {
                 let slot = Arc::clone(&slots).acquire_owned().await;
-                let waking = wake(node.clone(), Receiver::of::<A>(), kind.clone(), name, key);
+                let waking = wake(node.clone(), sender, kind.to_owned(), name, key);
                 node.run(async move {
                     waking.await;
                     drop(slot);
@@ -143,8 +145,18 @@ pub async fn wake_senders<A: Durable>(node: Node, kind: String, holds: HoldsKey)
 /// has written a marker of its own if it has lines.
 async fn wake(node: Node, sender: Receiver, kind: String, name: String, key: String) {
     let Some(marker) = name.rsplit('/').next().and_then(|id| id.parse().ok()) else { return };
-    match sender.ask(&node, (Namespace::Kind(kind.clone()), key), &Request::Wake { marker }).await {
+    match sender
+        .ask(&node, (Namespace::Kind(kind.clone()), key.clone()), &Request::Wake { marker })
+        .await
+    {
         Ok(Response::Done) => _ = markers(&Tables::of(&node)).remove(&name).await,
+        Err(RefError::Start(_)) if Tables::of(&node).has_rows() => {
+            let tables = Tables::of(&node);
+            if tables.convert(&StateKey { kind: kind.into(), key: key.into() }, None).await.is_ok()
+            {
+                let _ = markers(&tables).remove(&name).await;
+            }
+        }
         Err(error) if !node.is_leaving() => {
             let text =
                 "an actor that may have undelivered messages cannot be started; this is retried";

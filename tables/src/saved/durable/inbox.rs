@@ -1,0 +1,92 @@
+//! Which stored messages an instance reads and handles next. Pure: time is an argument.
+//!
+//! Invariant: a channel is read from its start, and only while all that the instance has handled is committed. So no read returns a
+//! message that was handled, and the instance need not remember any.
+
+use std::collections::VecDeque;
+use std::ops::Bound;
+
+use starlings_runtime::ordered::OrdSet;
+
+use super::row_store::PAGE_LEN;
+use super::stored::{Channel, MessageRow, by_channel, decode};
+use crate::store::{RowPage, StoredRow};
+
+/// Most channels of one receiver that wait for a read or a wake-up. A sweep finds further ones.
+pub(super) const WOKEN_MAX: usize = 16_384;
+
+#[derive(Default)]
+pub(super) struct Inbox {
+    /// The channels that may have messages.
+    woken: OrdSet<Channel>,
+    /// The channel that was read last. Channels take turns, so that a busy sender starves no other.
+    last: Channel,
+    pub(super) ready: VecDeque<Delivery>,
+    is_running: bool,
+}
+
+pub(super) struct Delivery {
+    pub(super) key: Vec<u8>,
+    pub(super) row: MessageRow,
+}
+
+impl Delivery {
+    /// Returns `None` for a message that waits for its retry, or that is damaged and waits for the operator.
+    pub(super) fn if_due(stored: &StoredRow, now: u64) -> Option<Self> {
+        let row = decode::<MessageRow>(&stored.value).filter(|row| row.is_due(now))?;
+        Some(Self { key: stored.key.clone(), row })
+    }
+}
+
+impl Inbox {
+    /// Returns whether the caller must start the driver.
+    pub(super) fn on_woken(&mut self, channels: Vec<Channel>) -> bool {
+        let room = WOKEN_MAX.saturating_sub(self.woken.len());
+        self.woken.extend(channels.into_iter().take(room));
+        !std::mem::replace(&mut self.is_running, true)
+    }
+
+    /// Returns the sorted channels of the next read. If there are none, the driver must stop.
+    pub(super) fn begin_read(&mut self) -> Vec<Channel> {
+        let later = self.woken.range((Bound::Excluded(self.last.clone()), Bound::Unbounded));
+        let mut channels: Vec<_> = later.take(PAGE_LEN).cloned().collect();
+        if channels.is_empty() {
+            channels.extend(self.woken.iter().take(PAGE_LEN).cloned());
+        }
+
+        for channel in &channels {
+            self.woken.remove(channel);
+        }
+        self.is_running = !channels.is_empty();
+        channels
+    }
+
+    pub(super) fn on_read(&mut self, mut channels: Vec<Channel>, page: &RowPage, now: u64) {
+        for rows in by_channel(&page.rows) {
+            self.ready.extend(rows.iter().map_while(|row| Delivery::if_due(row, now)));
+        }
+
+        let Some(end) = page.rows.last().filter(|_| page.has_more) else {
+            self.last = channels.pop().unwrap_or_default();
+            return;
+        };
+        self.last = Channel::of(&end.key);
+        self.woken.extend(channels.into_iter().filter(|channel| *channel > self.last));
+        if self.ready.back().is_some_and(|delivery| delivery.key == end.key) {
+            self.woken.insert(self.last.clone());
+        }
+    }
+
+    /// The message that was taken last has failed, so the later ones of its channel must wait.
+    pub(super) fn on_failed(&mut self, channel: &Channel) {
+        while self.ready.front().is_some_and(|delivery| delivery.key.starts_with(&channel.0)) {
+            self.ready.pop_front();
+        }
+    }
+
+    /// The channels that an instance leaves to its successor.
+    pub(super) fn take_unfinished(&mut self) -> OrdSet<Channel> {
+        self.woken.extend(self.ready.drain(..).map(|delivery| Channel::of(&delivery.key)));
+        std::mem::take(&mut self.woken)
+    }
+}

@@ -1,0 +1,213 @@
+//! Lists, retries and discards the messages that wait. None of this needs their senders or receivers to run.
+
+use std::time::Duration;
+
+use starlings_runtime::{Node, REF_TIMEOUT_DEFAULT};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::stored::{
+    Channel, MESSAGES, MessageRow, actor_text, beginning_with, by_channel, decode, millis, take,
+};
+use super::sweep::Scan;
+use super::waking::{Receiver, wake};
+use super::{Durable, DurableError, embedded};
+use crate::error::TableError;
+use crate::service::Tables;
+use crate::store::{DurableFormat, StoredRow};
+
+/// The first durable send that waits between one sender and one receiver. If it keeps failing (a poison message), it delays the
+/// later messages between those two, and no others.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+#[doc(alias("poison message", "dead letter"))]
+pub struct Undelivered {
+    /// Identifies the message in later listings, with 16 hexadecimal digits.
+    pub id: String,
+    /// The sender, as `kind/key` or a cluster name.
+    pub from: String,
+    /// The receiver, in the same form.
+    pub to: String,
+    /// The method. In the format `Embedded`, it is empty if the sender only waits to tell the receiver that all messages have arrived.
+    pub method: String,
+    /// Why the latest attempt has failed, or that there was none within 10 s. Otherwise it is empty.
+    pub error: String,
+    /// How many messages of this sender wait for this receiver, including this one.
+    pub waiting: usize,
+    /// How long ago it was sent, by the wall clocks of two nodes. It is zero in the format `Embedded`.
+    pub age: Duration,
+    /// How many attempts have failed. It is zero in the format `Embedded`.
+    pub attempts: u32,
+    pub(super) node: Node,
+    pub(super) place: Place,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Place {
+    Row { key: Vec<u8>, receivers: &'static [Receiver] },
+    Outbox(embedded::InOutbox),
+}
+
+impl Undelivered {
+    /// Ends the pause before the next attempt, which follows within 5 s if a node hosts the receiver. Returns `false` if the message
+    /// has been handled or discarded.
+    ///
+    /// # Errors
+    /// `Store`, or in the format `Embedded`, `Call` if the sender cannot be reached.
+    pub async fn retry(&self) -> Result<bool, DurableError> {
+        self.repair(false).await
+    }
+
+    /// Deletes the message, without undoing the sender's changes. Returns `false` if it is gone already.
+    ///
+    /// After `true`, the message never takes effect: a receiver that is just handling it fails to commit, and restarts. In the
+    /// format `Embedded`, an attempt that has timed out or is under way may still succeed.
+    ///
+    /// # Errors
+    /// Those of [`retry`](Self::retry). The message may then have been discarded.
+    pub async fn discard(&self) -> Result<bool, DurableError> {
+        self.repair(true).await
+    }
+
+    async fn repair(&self, discards: bool) -> Result<bool, DurableError> {
+        let (key, receivers) = match &self.place {
+            Place::Row { key, receivers } => (key, receivers),
+            Place::Outbox(place) => return place.repair(&self.node, discards).await,
+        };
+        let tables = Tables::of(&self.node);
+        let Some(value) = tables.find_row(MESSAGES, key.clone()).await? else { return Ok(false) };
+        let mut row: MessageRow = decode(&value).unwrap_or_default();
+
+        let is_done = if discards {
+            tables.change_rows(&[take(MESSAGES, key.clone())]).await?
+        } else if let Some(failure) = &mut row.failure {
+            failure.retry_at = 0;
+            tables.change_rows(&[row.update(key.clone())]).await?
+        } else {
+            true
+        };
+
+        if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == row.actor) {
+            let channel = Channel::of(key);
+            wake(&self.node, *receiver, receiver.address_of(&channel.receiver()), [channel]);
+        }
+        Ok(is_done)
+    }
+
+    fn of(node: &Node, stored: &StoredRow, waiting: usize, receivers: &'static [Receiver]) -> Self {
+        let channel = Channel::of(&stored.key);
+        let row: MessageRow = decode(&stored.value).unwrap_or_default();
+        let age = Duration::from_millis(millis(node.platform().wall_clock()).abs_diff(row.sent_at));
+        let error = match &row.failure {
+            Some(failure) => &failure.error,
+            None if row.actor.is_empty() => "the stored message is damaged: discard it",
+            None if age >= REF_TIMEOUT_DEFAULT => {
+                "the receiver is unavailable or busy: check that a node hosts it, and that it can start"
+            }
+            None => "",
+        };
+
+        Self {
+            id: format!("{:016x}", xxh3_64(&stored.key)),
+            from: actor_text(&channel.sender()),
+            to: actor_text(&channel.receiver()),
+            method: row.message.method,
+            error: error.to_owned(),
+            waiting,
+            age,
+            attempts: row.failure.map_or(0, |failure| failure.attempts),
+            node: node.clone(),
+            place: Place::Row { key: stored.key.clone(), receivers },
+        }
+    }
+}
+
+/// Adds a method to `Node` that lists failing durable sends. It is in the prelude.
+pub trait Outboxes {
+    /// Returns up to `count` failing messages that the keyed actors of the kind `name` have sent, or else the singleton with that
+    /// name. `A` is the type of the senders.
+    ///
+    /// A message is listed once an attempt has failed, or it has waited for 10 s. [`Tables::waiting_messages`] lists those of all
+    /// senders, at the same cost.
+    ///
+    /// # Errors
+    /// `Store`.
+    fn undelivered<A: Durable>(
+        &self,
+        name: &str,
+        count: usize,
+    ) -> impl Future<Output = Result<Vec<Undelivered>, DurableError>> + Send;
+}
+
+impl Outboxes for Node {
+    async fn undelivered<A: Durable>(
+        &self,
+        name: &str,
+        count: usize,
+    ) -> Result<Vec<Undelivered>, DurableError> {
+        let tables = Tables::of(self);
+        if tables.durable_format().await? != DurableFormat::Rows {
+            return Ok(embedded::undelivered(&tables, Receiver::of::<A>(), name, count).await?);
+        }
+
+        let is_wanted = |message: &Undelivered| {
+            let rest = message.from.strip_prefix(name);
+            !message.error.is_empty()
+                && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        Ok(tables.list_messages(count, &is_wanted, A::RECEIVERS).await?)
+    }
+}
+
+impl Tables {
+    /// Returns up to `count` durable sends that pass the filter, failing or not, in the order of their receivers.
+    ///
+    /// Only the first message between each sender and receiver is considered. This starts no actor, and reads the store once for
+    /// at most 512 messages.
+    ///
+    /// # Errors
+    /// `Store`, or `Failed` if the store has the [format](Self::durable_format) `Embedded`.
+    #[doc(alias("inbox", "backlog"))]
+    pub async fn waiting_messages(
+        &self,
+        count: usize,
+        filter: impl Fn(&Undelivered) -> bool + Send + Sync,
+    ) -> Result<Vec<Undelivered>, DurableError> {
+        match self.durable_format().await? {
+            DurableFormat::Rows => Ok(self.list_messages(count, &filter, &[]).await?),
+            DurableFormat::Undecided => Ok(Vec::new()),
+            DurableFormat::Embedded => Err(DurableError::Failed(
+                "the store has the format of 0.1.4: list messages with `undelivered`, or call `switch_durable_format`".to_owned(),
+            )),
+        }
+    }
+
+    async fn list_messages(
+        &self,
+        count: usize,
+        filter: &(dyn Fn(&Undelivered) -> bool + Sync),
+        receivers: &'static [Receiver],
+    ) -> Result<Vec<Undelivered>, TableError> {
+        let mut found = Vec::new();
+        let mut scan = Scan(Some(beginning_with(Vec::new())));
+        while found.len() < count
+            && let Some(page) = scan.next(self).await?
+        {
+            let first_of = |rows: &[StoredRow]| {
+                Some(Undelivered::of(self.node(), rows.first()?, rows.len(), receivers))
+            };
+            let mut messages: Vec<_> = by_channel(&page.rows).filter_map(first_of).collect();
+
+            if page.has_more
+                && let Some((message, row)) = messages.last_mut().zip(page.rows.last())
+            {
+                let size = self.measure_rows(MESSAGES, Channel::of(&row.key).range()).await?;
+                message.waiting =
+                    message.waiting.max(usize::try_from(size.len).unwrap_or(usize::MAX));
+            }
+            found.extend(messages.into_iter().filter(filter));
+        }
+
+        found.truncate(count);
+        Ok(found)
+    }
+}
