@@ -231,6 +231,14 @@ pub struct StateWrite {
     pub rows: Vec<RowChange>,
 }
 
+impl StateWrite {
+    /// Returns a write without attachments or rows, for example to test a store.
+    #[must_use]
+    pub const fn new(key: StateKey, owner: u64, number: u64, change: StateChange) -> Self {
+        Self { key, owner, number, change, attachments: Vec::new(), rows: Vec::new() }
+    }
+}
+
 /// What a [`StateWrite`] does.
 #[derive(Debug, Clone)]
 pub enum StateChange {
