@@ -126,7 +126,7 @@ pub mod generated {
     pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
     pub use super::replied::{PlainReply, Replied};
     pub use super::serving::serve;
-    pub use super::sweep::wake_senders;
+    pub use super::sweep::host_task;
     pub use super::turn::{Sending, add_change, decline_if, end_turn};
     pub use super::waking::Receiver;
     pub use super::wire::{Occurrence, ReminderId};

@@ -40,11 +40,11 @@ pub(super) fn check(actor: &Actor) -> Result<()> {
             return refuse(path.span(), "`removed_fields` must be used on a durable actor");
         }
         let is_plain = options.sends_to.is_empty() && options.idempotency_secs.is_none();
-        let help = "`sends_to` and `idempotency_secs` need durable = true";
+        let help = "`sends_to` and `idempotency_secs` need durable = Strict";
         return if is_plain { Ok(()) } else { refuse(ident.span(), help) };
     }
     if options.name.is_none() || !block.generics.params.is_empty() {
-        let help = "a durable actor must have a name, as in #[actor(name = \"shop.cart\", durable = true)], \
+        let help = "a durable actor must have a name, as in #[actor(name = \"shop.cart\", durable = Strict)], \
                     and no generic parameters";
         return refuse(block.self_ty.span(), help);
     }

@@ -22,6 +22,8 @@ pub(crate) struct Options {
     pub(crate) evolves: bool,
     /// Whether the state is loaded and stored for the actor.
     pub(crate) is_durable: bool,
+    /// Whether the value of `durable` is `Strict`.
+    pub(crate) is_strict: bool,
     /// The other actor types to which a durable actor sends.
     pub(crate) sends_to: Vec<Type>,
     pub(crate) idempotency_secs: Option<LitInt>,
@@ -37,6 +39,17 @@ impl Options {
             *last = parse_quote!(tables);
         }
         parse_quote!(#path::durable)
+    }
+
+    fn parse_durable(&mut self, input: ParseStream<'_>) -> Result<()> {
+        let refusal = input.error("`durable` must be Strict, true or false");
+        self.is_strict = !input.peek(LitBool);
+        if self.is_strict && !input.parse::<Ident>().is_ok_and(|value| value == "Strict") {
+            return Err(refusal);
+        }
+
+        self.is_durable = self.is_strict || input.parse::<LitBool>()?.value;
+        Ok(())
     }
 }
 
@@ -54,12 +67,13 @@ impl Parse for Options {
             spawnable: true,
             evolves: false,
             is_durable: false,
+            is_strict: false,
             sends_to: Vec::new(),
             idempotency_secs: None,
             removed_fields: Vec::new(),
         };
         while !input.is_empty() {
-            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = true, \
+            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = Strict, \
                         sends_to(Type), idempotency_secs = N, removed_fields(\"…\"), \
                         capacity = N, overflow = Policy, \
                         thread = true, spawnable = false and crate = path";
@@ -86,7 +100,7 @@ impl Parse for Options {
                     "built_in" => options.built_in = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
                     "evolve" => options.evolves = input.parse::<LitBool>()?.value,
-                    "durable" => options.is_durable = input.parse::<LitBool>()?.value,
+                    "durable" => options.parse_durable(input)?,
                     "idempotency_secs" => options.idempotency_secs = Some(input.parse()?),
                     _ => return Err(Error::new(option.span(), help)),
                 }

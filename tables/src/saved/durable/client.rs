@@ -93,8 +93,7 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
             let method = A::method_index(&message);
             let message = encode_message::<A>(&node, &{ message }).map_err(DurableError::Failed)?;
             let request = encode(&Request::Call { request_id, message });
-            let call = A::request(to, request.into()).counted_as(method).timeout(timeout);
-            match Response::decode(&call.await?) {
+            match ask::<A>(to, method, request.into(), timeout).await? {
                 Response::Reply(reply) => {
                     let reply = node.decode_with(|| R::take_evolving(&mut &*reply));
                     Ok(reply.map_err(|why| RefError::Call(CallError::BadMessage(why)))?)
@@ -116,14 +115,16 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
 /// Repeats a call that an exiting instance has returned.
 async fn ask<A: Durable>(
     to: Target,
+    method: usize,
     request: Bytes,
     timeout: Duration,
 ) -> Result<Response, RefError> {
     let began = Instant::now();
     let mut time_left = timeout;
     loop {
-        let response =
-            Response::decode(&A::request(to.clone(), request.clone()).timeout(time_left).await?);
+        let response = Response::decode(
+            &A::request(to.clone(), request.clone()).counted_as(method).timeout(time_left).await?,
+        );
         if response != Response::NotBegun {
             return Ok(response);
         }

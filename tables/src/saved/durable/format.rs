@@ -47,11 +47,16 @@ impl Tables {
     /// the rest of its records in the background. Nodes of 0.1.4 that return cannot use the store.
     ///
     /// # Errors
-    /// `Failed` if a connected node runs 0.1.4 or does not answer; nothing has changed. After `Store`, the store may have been
-    /// switched, so call this again. A [`Store`](crate::store::Store) that has no rows always fails in that way.
+    /// `Failed` if a connected node runs 0.1.4 or does not answer, or if this node shares its tables with none of them.
+    /// After `Store`, the store may have been switched, so call this again.
+    /// A [`Store`](crate::store::Store) that has no rows always fails in that way.
     #[doc(alias("migrate", "upgrade"))]
     pub async fn switch_durable_format(&self) -> Result<u64, DurableError> {
         if self.durable_format().await? != DurableFormat::Rows {
+            if self.has_peers_with_other_tables() {
+                let why = "the store was not switched, because the connected nodes must share it: give them a list of voters or a database";
+                return Err(DurableError::Failed(why.to_owned()));
+            }
             for (peer, release) in releases_of_peers(self.node()).await {
                 let why = match release {
                     Release::WithRows => continue,
@@ -88,7 +93,8 @@ impl Tables {
                 timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
             if self.read_format().await? == DurableFormat::Undecided {
                 let peers = releases_of_peers(self.node()).await;
-                let is_mixed = peers.values().any(|release| *release == Release::Earlier);
+                let is_mixed = self.has_peers_with_other_tables()
+                    || peers.values().any(|release| *release == Release::Earlier);
                 self.raise_format(if is_mixed {
                     DurableFormat::Embedded
                 } else {
@@ -137,6 +143,13 @@ impl Tables {
             self.change_rows(&[put(META, key.to_vec(), &())]).await?;
         }
         self.read_format().await.map(drop)
+    }
+
+    /// A row does not reach a receiver that has another store.
+    fn has_peers_with_other_tables(&self) -> bool {
+        self.database().is_none()
+            && self.are_private_in_a_cluster()
+            && !self.node().nodes().is_empty()
     }
 
     fn known_format(&self) -> Arc<Known> {

@@ -52,7 +52,7 @@ impl Scan {
 }
 
 /// The task of each host of a durable actor type.
-pub async fn wake_senders<A: Durable>(node: Node, kind: String, holds: HoldsKey) {
+pub async fn host_task<A: Durable>(node: Node, kind: String, holds: HoldsKey) {
     drive_host(node, &kind, &holds, Receiver::of::<A>(), Duration::from_secs(A::IDEMPOTENCY_SECS))
         .await;
 }
