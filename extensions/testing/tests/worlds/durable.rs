@@ -6,8 +6,11 @@ mod jobs;
 mod poison;
 mod reminders;
 mod requests;
+mod rows;
 mod sends;
 mod states;
+mod strict;
+mod switching;
 mod turns;
 
 use std::sync::Arc;
@@ -17,7 +20,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings::store::{DurableFormat, Store as _};
 use starlings_fixtures::{Fallible, secs};
+use starlings_tables::ReservedTable;
 use starlings_testing::{Runs, World};
 use tokio::time::sleep;
 
@@ -33,6 +38,9 @@ enum Store {
     Voters,
     Database,
     DatabaseAndTables,
+    /// These two have the format of 0.1.4.
+    OldVoters,
+    OldDatabase,
 }
 
 /// What the handlers of all nodes share with the test.
@@ -166,10 +174,20 @@ fn with_store(builder: NodeBuilder, store: Store, world: &World) -> NodeBuilder 
     let voters = TablesConfig::voters(["a@test", "b@test", "c@test"]);
     match store {
         Store::File => builder.tables(TablesConfig::voters(["a@test"]).stored_in("tables")),
-        Store::Voters => builder.tables(voters.stored_in("tables")),
-        Store::Database => builder.store(world.database()),
+        Store::Voters | Store::OldVoters => builder.tables(voters.stored_in("tables")),
+        Store::Database | Store::OldDatabase => builder.store(world.database()),
         Store::DatabaseAndTables => with_store(builder, Store::File, world).store(world.database()),
     }
+}
+
+async fn keep_old_format(world: &World, node: &Node, store: Store) -> Fallible {
+    if store == Store::OldDatabase {
+        world.database().raise_durable_format(DurableFormat::Embedded).await?;
+    } else if store == Store::OldVoters {
+        let meta = ReservedTable::new("durable\tmeta");
+        node.tables().transaction(|tx| meta.set(tx, b"format embedded", Some(Vec::new()))).await?;
+    }
+    Ok(())
 }
 
 /// Starts nodes that run these children.
@@ -184,6 +202,7 @@ async fn start_with<const N: usize>(
         let builder = with_store(builder, store, &own).provide(Arc::clone(&shared));
         let node = builder.named_values().start().await?;
         node.ready().await;
+        keep_old_format(&own, &node, store).await?;
         let tree =
             children().into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));
         tree.start(&node).await?;
@@ -201,7 +220,7 @@ fn bank() -> Vec<ChildSpec> {
 
 /// Runs a test on a bank of three nodes, once for each store.
 fn on_three(runs: Runs, test: impl AsyncFn(&World, [Node; 3]) -> Fallible) {
-    for store in [Store::Voters, Store::Database] {
+    for store in [Store::Voters, Store::Database, Store::OldDatabase] {
         runs.clone().run(async |world| {
             test(&world, start_with(&world, ["a", "b", "c"], store, bank).await?).await
         });
@@ -210,7 +229,15 @@ fn on_three(runs: Runs, test: impl AsyncFn(&World, [Node; 3]) -> Fallible) {
 
 /// Runs a test on one node, once for each store.
 fn on_one(children: fn() -> Vec<ChildSpec>, test: impl AsyncFn(&World, Node) -> Fallible) {
-    for store in [Store::File, Store::Database] {
+    on_each(&[Store::File, Store::Database, Store::OldDatabase], children, test);
+}
+
+fn on_each(
+    stores: &[Store],
+    children: fn() -> Vec<ChildSpec>,
+    test: impl AsyncFn(&World, Node) -> Fallible,
+) {
+    for &store in stores {
         seeds(1).allow_actor_panics().max_time(secs(200_000)).run(async |world| {
             let [node] = start_with(&world, ["a"], store, children).await?;
             test(&world, node).await
@@ -246,4 +273,18 @@ async fn markers(node: &Node) -> Fallible<usize> {
 
 fn problems(node: &Node, kind: &str) -> u64 {
     node.problems().iter().filter(|it| it.kind == kind).map(|it| it.count).sum()
+}
+
+/// An account whose kind no node hosts until [`start_late`].
+fn late(node: &Node) -> Ref<Account> {
+    node.keyed("late").get("k")
+}
+
+async fn start_late(node: &Node) -> Fallible {
+    Supervisor::one_for_one()
+        .child(Keyed::<Account>::by(|_| 0).into_child("late"))
+        .start(node)
+        .await?;
+    sleep(secs(12)).await;
+    Ok(())
 }

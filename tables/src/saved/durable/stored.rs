@@ -197,3 +197,27 @@ pub(super) fn take_actor(bytes: &mut &[u8]) -> StateKey {
 const fn channel_bytes(message_key: &[u8]) -> &[u8] {
     message_key.split_at(message_key.len().saturating_sub(POSITION_BYTES)).0
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_rows_never_change() {
+        let from = StateKey { kind: "".into(), key: "s".into() };
+        let to = StateKey { kind: "k".into(), key: "r".into() };
+        assert_eq!(Channel::new(&from, &to).0, b"k\0\0r\0\0\0\0s\0\0");
+
+        let message = Message { method: "m".to_owned(), arguments: vec![9].into() };
+        let origin = Some(Origin { line: 3, number: 4 });
+        let mut row =
+            MessageRow { actor: "a".to_owned(), message, sent_at: 2, origin, failure: None };
+        row.on_failed("e", 5);
+        assert_eq!(encode(&row), [1, b'a', 1, b'm', 1, 9, 2, 1, 3, 4, 1, 1, b'e', 1, 105]);
+
+        let [expiry, request] =
+            RequestRow { digest: 7, reply: vec![8].into() }.insert(request_key(&to, "i"), 1);
+        assert_eq!(expiry.key, b"\0\0\0\0\0\0\0\x01k\0\0r\0\0i\0\0");
+        assert_eq!(request.action, RowAction::Put(vec![7, 1, 8].into()));
+    }
+}

@@ -59,7 +59,7 @@ fn a_send_to_a_mistyped_kind_is_reported_and_can_be_discarded() {
 #[test]
 #[ignore = "second tier"]
 fn a_receiver_that_is_down_for_long_fills_the_outbox_and_then_gets_everything() {
-    on_one(bank, async |world, node| {
+    on_each(&[Store::OldDatabase], bank, async |world, node| {
         let (from, to) = (account(&node, "k"), node.keyed::<Account>("late").get("k"));
         let mut sent = 0;
         let error = loop {
@@ -81,7 +81,7 @@ fn a_receiver_that_is_down_for_long_fills_the_outbox_and_then_gets_everything() 
 
 #[test]
 fn an_outbox_that_one_receiver_has_filled_loses_no_cast_and_no_event() {
-    on_one(bank, async |_, node| {
+    on_each(&[Store::OldDatabase], bank, async |_, node| {
         let (from, to) = (account(&node, "k"), node.keyed::<Account>("absent").get("k"));
         for count in [1000, 100, 10, 1] {
             while from.tell(to.clone(), 0, count).await.is_ok() {}

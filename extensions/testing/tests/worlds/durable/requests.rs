@@ -88,7 +88,7 @@ impl Brief {
 #[ignore = "second tier"]
 fn request_ids_outlast_an_outage_expire_in_use_and_are_limited() {
     let children = || vec![Keyed::<Brief>::default().into_child("brief")];
-    on_one(children, async |_, node| {
+    on_each(&[Store::OldDatabase], children, async |_, node| {
         let brief = node.keyed::<Brief>("brief").get("k");
         let add = async |id: &str, bytes| brief.add(bytes).idempotency_key(id).await.map(|it| it.0);
         assert!(matches!(add("first", 13).await, Err(DurableError::Failed(_))));
@@ -112,7 +112,7 @@ fn request_ids_outlast_an_outage_expire_in_use_and_are_limited() {
 #[test]
 fn request_ids_expire_although_no_further_call_has_one() {
     let children = || vec![Keyed::<Brief>::default().into_child("brief")];
-    on_one(children, async |_, node| {
+    on_each(&[Store::OldDatabase], children, async |_, node| {
         let kind = node.keyed::<Brief>("brief");
         kind.get("k").add(1000).idempotency_key("1").await?;
         for _ in 0..12 {

@@ -1,7 +1,7 @@
 //! Durable sends take effect once and in order, whatever is killed and when.
 
 use starlings::runtime::service::decode_kept;
-use starlings::store::{StateKey, Store as _};
+use starlings::store::StateKey;
 use tokio::time::Instant;
 
 use super::*;
@@ -188,7 +188,7 @@ fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
         assert!(!c.tables().has_replica());
         check_sum(&a, (&from, &to), &AtomicU64::new(3)).await?;
 
-        // The first two rows have only a ledger.
+        // The first two actors have only a request ID.
         for key in ["x", "y"] {
             account(&a, key).close().idempotency_key("1").await?;
         }
@@ -202,7 +202,9 @@ fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
 #[test]
 fn on_the_tables_the_marker_of_a_first_send_costs_no_commit() {
     seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::File, bank).await?;
+        let [node] = start_with(&world, ["a"], Store::File, Vec::new).await?;
+        keep_old_format(&world, &node, Store::OldVoters).await?;
+        Supervisor::one_for_one().child(bank().remove(0)).start(&node).await?;
         let from = account(&node, "k");
         from.deposit(1).await?;
         world.slow_disk(&node, ms(100)..=ms(100));
@@ -222,7 +224,7 @@ fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
     /// The state, no lines, no marks, the floor, no answers, and the two clocks.
     type Record = (Option<(Vec<u8>, u64)>, u8, u8, u64, u8, u64, u64);
     seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::Database, bank).await?;
+        let [node] = start_with(&world, ["a"], Store::OldDatabase, bank).await?;
         let to = node.keyed::<Account>("late").get("k");
         treasury(&node).transfer(to.clone(), 1).await?;
         sleep(secs(700)).await;
@@ -245,7 +247,7 @@ fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
 fn more_senders_than_one_receiver_can_remember_all_get_through() {
     let count = if cfg!(starlings_long) { 100_000 } else { 4500 };
     seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::Database, bank).await?;
+        let [node] = start_with(&world, ["a"], Store::OldDatabase, bank).await?;
         let send = |key| account(&node, key).transfer(treasury(&node), 1).timeout(secs(600));
         let calls: Vec<_> = (0..count).map(|key| world.spawn(send(key).into_future())).collect();
         for call in calls {
@@ -271,7 +273,7 @@ fn the_event_of_continue_with_precedes_the_next_message_of_a_delivery() {
 /// Sequence: calls fill an actor's outbox with messages to itself, whose handlers send too.
 #[test]
 fn an_outbox_that_calls_have_filled_can_still_answer_messages() {
-    on_one(bank, async |world, node| {
+    on_each(&[Store::OldDatabase], bank, async |world, node| {
         let own = account(&node, "k");
         let relay = |_| world.spawn(own.relay("x".repeat(60_000), 2).into_future());
         let mut accepted = 0;

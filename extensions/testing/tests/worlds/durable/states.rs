@@ -43,7 +43,7 @@ impl Extended {
     }
 }
 
-/// Starts the only node again, with this child.
+/// Starts the only node again, with this child. A file has the format of 0.1.4.
 pub(super) async fn deploy(
     world: &World,
     store: Store,
@@ -57,6 +57,8 @@ pub(super) async fn deploy(
     let startup = async move |builder| {
         let builder = with_store(builder, store, &own);
         let node = if has_names { builder.named_values() } else { builder }.start().await?;
+        keep_old_format(&own, &node, if store == Store::File { Store::OldVoters } else { store })
+            .await?;
         Supervisor::one_for_one().child(child.clone()).start(&node).await?;
         Fallible::Ok(node)
     };
@@ -66,7 +68,8 @@ pub(super) async fn deploy(
 #[test]
 #[ignore = "second tier"]
 fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
-    for (store, has_names) in [(Store::File, false), (Store::File, true), (Store::Database, false)]
+    for (store, has_names) in
+        [(Store::File, false), (Store::File, true), (Store::OldDatabase, false)]
     {
         seeds(1).run(async |world| {
             let manual = async || {
