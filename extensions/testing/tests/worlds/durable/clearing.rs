@@ -1,6 +1,6 @@
 //! In a database, a cleared state keeps its owner until the instance exits.
 
-use starlings::tables::store::{StateKey, Store as _};
+use starlings::store::{StateKey, Store as _};
 use starlings_testing::DatabaseFault;
 
 use super::*;

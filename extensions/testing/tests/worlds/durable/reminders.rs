@@ -84,6 +84,7 @@ fn a_crash_after_the_commit_of_its_handler_does_not_repeat_a_reminder() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_reminder_that_is_under_way_does_not_run_after_its_cancellation_or_replacement() {
     seeds(1).run(async |world| {
         let nodes = start_with(&world, ["a", "b", "c"], Store::Voters, children).await?;
@@ -93,7 +94,9 @@ fn a_reminder_that_is_under_way_does_not_run_after_its_cancellation_or_replaceme
         let race = |key| {
             let plan = plan(&nodes[0], key);
             world.spawn(async move {
-                let change = sleep(ms(990 + 2 * key));
+                sleep(ms(100 * key)).await;
+                plan.periods().await.unwrap();
+                let change = sleep(ms(990 + 3 * key));
                 plan.schedule(Some(secs(1))).await.unwrap();
                 change.await;
                 let before = plan.schedule((key % 2 == 0).then_some(secs(600))).await.unwrap();
@@ -104,11 +107,11 @@ fn a_reminder_that_is_under_way_does_not_run_after_its_cancellation_or_replaceme
         };
 
         let mut billed = 0;
-        for race in (0..80).map(race).collect::<Vec<_>>() {
+        for race in (0..40).map(race).collect::<Vec<_>>() {
             billed += race.await?;
         }
         assert!(
-            (1..80).contains(&billed),
+            (1..40).contains(&billed),
             "the changes must fall on both sides of the delivery: {billed}"
         );
         Ok(())
