@@ -48,10 +48,8 @@ pub(super) fn compare(old: &Part, new: &Part) -> Vec<SchemaChange> {
     // Among several names that change, the lock cannot tell which has become which.
     let is_plain = renamed.len() == 1 && stored.len() == parameters.len();
     for (before, after) in renamed {
-        let has_same_name =
-            before.label.trim_start_matches('_') == after.label.trim_start_matches('_');
         let text = format!("gets the argument `{}` of stored messages", before.label);
-        note(if is_plain || has_same_name { Compatible } else { Misread }, &after.label, &text);
+        note(if is_plain { Compatible } else { Misread }, &after.label, &text);
 
         for Difference { path, text, extent } in differences(before, after, &after.label) {
             match extent {

@@ -142,11 +142,11 @@ fn the_schema_lock_matches_stored_arguments_as_nodes_do() {
 
     let old = bill!(_price: u64, _rebate: u64);
     for (new, verdict, text) in [
-        (bill!(_price: u64, _off: u64), Compatible, "_off: gets the argument `_rebate`"),
-        (bill!(_off: u64, _sum: u64), Misread, "_off: gets the argument `_price`"),
-        (bill!(_price: u64, _note: String), Breaks, "_note: u64 became"),
-        (bill!(_off: u64, _price: u64), Breaks, "_rebate: was removed while"),
+        (bill!(_price: u64, _off: u64), Compatible, "off: gets the argument `rebate`"),
+        (bill!(_off: u64, _sum: u64), Misread, "off: gets the argument `price`"),
+        (bill!(_price: u64, _note: String), Breaks, "note: u64 became"),
+        (bill!(_off: u64, _price: u64), Breaks, "rebate: was removed while"),
     ] {
-        assert_worst(&changes(&old, &new), verdict, &format!("method invoice bill, {text}"));
+        assert_worst(&changes(&old, &new), verdict, &format!("invoice bill, {text}"));
     }
 }
