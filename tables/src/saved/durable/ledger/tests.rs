@@ -153,7 +153,11 @@ impl Model {
                 ledger.release(line, if self.flaw == Flaw::NoFloor { 0 } else { stamp });
                 Response::Done
             }
-            Request::Call { .. } | Request::Wake { .. } | Request::Repair { .. } => unreachable!(),
+            Request::Call { .. }
+            | Request::Wake { .. }
+            | Request::Repair { .. }
+            | Request::Watch(_)
+            | Request::Remind { .. } => unreachable!(),
         };
         (self.receiver.commit(instance) || self.flaw == Flaw::AnswerBeforeCommit)
             .then_some(response)
