@@ -220,7 +220,8 @@ fn bank() -> Vec<ChildSpec> {
 
 /// Runs a test on a bank of three nodes, once for each store.
 fn on_three(runs: Runs, test: impl AsyncFn(&World, [Node; 3]) -> Fallible) {
-    for store in [Store::Voters, Store::Database, Store::OldDatabase] {
+    let old = cfg!(starlings_long).then_some(Store::OldDatabase);
+    for store in [Store::Voters, Store::Database].into_iter().chain(old) {
         runs.clone().run(async |world| {
             test(&world, start_with(&world, ["a", "b", "c"], store, bank).await?).await
         });
