@@ -66,8 +66,10 @@ pub trait Idempotent<R> {
     /// get its reply, even if that is an `Err`. To set a `timeout`, do so before this method.
     ///
     /// The ID and the reply are committed with the actor's state, even if the handler changes nothing. They are kept for at least
-    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. Neither an outage of the store nor a
-    /// jump of a clock counts towards that time. While the ID is looked up in a database, messages without one may overtake the call.
+    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes only while a host of
+    /// the actor reaches the store, whatever the wall clocks do.
+    ///
+    /// Unless the actor's node has a replica of its store, messages without an ID may overtake a call that is still awaited.
     ///
     /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`
     /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.

@@ -14,7 +14,7 @@ use super::ledger::Ledger;
 use super::record::{join, split};
 use super::stored::{
     Channel, MARKS, META, MessageRow, Origin, RequestRow, beginning_with, change_bytes, millis,
-    put, request_key, take_actor,
+    put, take_actor,
 };
 use super::sweep::SWEEP_INTERVAL;
 use super::wire::encode;
@@ -60,8 +60,12 @@ impl OldRecord {
         record: &dyn Record,
         retention: Option<Duration>,
     ) -> Result<(), TableError> {
-        let clock = StoreClock::of(tables).await?;
-        let expires_at = retention.map(|retention| clock.deadline(tables, retention));
+        let expires_at = match retention {
+            Some(retention) => {
+                Some(StoreClock::of(tables, actor).await?.deadline(tables, retention))
+            }
+            None => None,
+        };
         self.ledger.floor = 0;
 
         loop {
@@ -108,7 +112,7 @@ impl Ledger {
                 message,
                 sent_at: line.stamp.min(now),
                 origin,
-                failure: None,
+                ..MessageRow::default()
             };
             let change = row.append_to(Channel::new(actor, &line.to.state_key()));
             line.first += 1;
@@ -122,7 +126,7 @@ impl Ledger {
         let expires_at = expires_at?;
         let answer = self.answers.pop_front()?;
         let row = RequestRow { digest: answer.digest, reply: answer.reply };
-        Some(row.insert(request_key(actor, &answer.request_id), expires_at).into())
+        Some(row.insert(actor, &answer.request_id, expires_at).into())
     }
 }
 

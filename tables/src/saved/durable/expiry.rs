@@ -1,35 +1,41 @@
-//! The store's clock, by which request IDs expire, and the task that deletes them.
+//! The clocks by which request IDs expire, and the task that deletes them.
 //!
-//! The clock is a row. A node advances it by the time for which the node has seen it unchanged, but by at most [`STEP_MAX`].
-//! Invariant: it never runs faster than real time. It ignores wall clocks, and stands still during an outage.
+//! Each kind and each singleton has a clock, which is a row. Its hosts advance it by the time for which they have seen it unchanged,
+//! but by at most [`STEP_MAX`]. Invariant: it never runs faster than real time, and it stands still while no host reaches the store.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use tokio::time::sleep;
 
 use super::row_store::PAGE_LEN;
-use super::stored::{EXPIRIES, META, REQUESTS, beginning_with, millis, put, take};
+use super::stored::{EXPIRIES, META, REQUESTS, beginning_with, clock_name, millis, put, take};
 use super::sweep::SWEEP_INTERVAL;
 use crate::error::TableError;
 use crate::proto::keys::{bytes_of, key_of};
 use crate::service::Tables;
-use crate::store::{RowAction, RowChange, RowRange, StoredRow};
+use crate::store::{RowAction, RowChange, RowRange, StateKey, StoredRow};
 use crate::suspension::suspended;
 
-/// The time follows this in the key, so that taking the row is a compare-and-swap. Of several rows, the last counts.
+/// The name and the time follow this in the key, so that taking the row is a compare-and-swap. Of several rows, the last counts.
 const CLOCK: &str = "clock";
 
 /// The most that an outage counts for.
 const STEP_MAX: Duration = SWEEP_INTERVAL.saturating_add(Duration::from_secs(1));
 
-/// A node's latest reading of the clock.
+pub(super) struct StoreClock {
+    name: String,
+    reading: Mutex<Reading>,
+}
+
+/// The clocks of the kinds that this node has hosted.
 #[derive(Default)]
-pub(super) struct StoreClock(Mutex<Option<Reading>>);
+struct Clocks(Mutex<OrdMap<String, Arc<StoreClock>>>);
 
 /// The clock has shown `time_ms` at some moment between the two times of this node.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Reading {
     time_ms: u64,
     asked_at: Duration,
@@ -51,74 +57,97 @@ impl Reading {
 }
 
 impl StoreClock {
-    /// Returns the node's clock, which has a reading. The first call starts the task.
-    pub(super) async fn of(tables: &Tables) -> Result<Arc<Self>, TableError> {
-        let clock = tables.node().extension(Self::default);
-        if clock.0.lock().is_none() {
-            let (reading, _) = read(tables).await?;
-            if clock.0.lock().replace(reading).is_none() {
-                tables.node().run(Arc::clone(&clock).drive(tables.clone()));
-            }
+    /// The instances of a kind share their clock. That of a singleton is read anew, since names may come and go.
+    pub(super) async fn of(tables: &Tables, actor: &StateKey) -> Result<Arc<Self>, TableError> {
+        let name = clock_name(actor);
+        let clocks = tables.node().extension(Clocks::default);
+        if let Some(clock) = clocks.0.lock().get(&name) {
+            return Ok(Arc::clone(clock));
         }
-        Ok(clock)
+
+        let (reading, _) = read(tables, &name).await?;
+        let clock = Arc::new(Self { name: name.clone(), reading: Mutex::new(reading) });
+        if actor.kind.is_empty() {
+            return Ok(clock);
+        }
+        Ok(Arc::clone(clocks.0.lock().entry(name).or_insert(clock)))
     }
 
     /// The expiry of a request ID that is stored now.
     pub(super) fn deadline(&self, tables: &Tables, retention: Duration) -> u64 {
-        self.0.lock().unwrap_or_default().deadline(now(tables), retention)
+        self.reading.lock().deadline(now(tables), retention)
     }
 
-    async fn drive(self: Arc<Self>, tables: Tables) {
+    /// A host drives the clock of its kind, even if no actor runs.
+    pub(super) async fn drive_kind(tables: &Tables, kind: &str) {
+        let actor = StateKey { kind: kind.into(), key: "".into() };
+        loop {
+            if tables.has_rows()
+                && let Ok(clock) = Self::of(tables, &actor).await
+            {
+                return clock.drive(tables).await;
+            }
+            sleep(SWEEP_INTERVAL).await;
+        }
+    }
+
+    pub(super) async fn drive(&self, tables: &Tables) {
         let mut deleting: Option<tokio::task::JoinHandle<_>> = None;
         while !tables.node().is_closing() {
             sleep(SWEEP_INTERVAL).await;
 
             // The actors report a store that fails. The deletion has its own task, so that it does not slow the clock down.
-            if let Ok(Some(time_ms)) = self.advance(&tables).await
+            if let Ok(Some(time_ms)) = self.advance(tables).await
                 && deleting.as_ref().is_none_or(tokio::task::JoinHandle::is_finished)
             {
-                deleting = Some(tables.node().run(delete_expired(tables.clone(), time_ms)));
+                deleting =
+                    Some(tables.node().run(delete_expired(tables.clone(), self.before(time_ms))));
             }
         }
     }
 
-    /// Returns the new time if this node has advanced the clock. A store without request IDs is not written to.
+    fn before(&self, time_ms: u64) -> RowRange {
+        RowRange { from: bytes_of(&self.name), to: bytes_of(&(&self.name, time_ms)) }
+    }
+
+    /// Returns the new time if this node has advanced the clock. Without request IDs, it stands still.
     async fn advance(&self, tables: &Tables) -> Result<Option<u64>, TableError> {
-        let (reading, rows) = read(tables).await?;
-        let earlier = self.0.lock().replace(reading);
-        let Some(time_ms) = earlier.and_then(|earlier| reading.next_time(earlier)) else {
+        let (reading, rows) = read(tables, &self.name).await?;
+        let earlier = std::mem::replace(&mut *self.reading.lock(), reading);
+        let Some(time_ms) = reading.next_time(earlier) else {
             return Ok(None);
         };
-        if tables.read_rows(EXPIRIES, &[before(u64::MAX)], 1).await?.rows.is_empty() {
+        if tables.read_rows(EXPIRIES, &[self.before(u64::MAX)], 1).await?.rows.is_empty() {
             return Ok(None);
         }
 
         let mut changes: Vec<_> = rows.into_iter().map(|row| take(META, row.key)).collect();
-        changes.push(put(META, bytes_of(&(CLOCK, time_ms)), &()));
+        changes.push(put(META, bytes_of(&(CLOCK, &self.name, time_ms)), &()));
         if !tables.change_rows(&changes).await? {
             return Ok(None);
         }
 
-        *self.0.lock() = Some(Reading { time_ms, answered_at: now(tables), ..reading });
+        *self.reading.lock() = Reading { time_ms, answered_at: now(tables), ..reading };
         Ok(Some(time_ms))
     }
 }
 
-async fn read(tables: &Tables) -> Result<(Reading, Vec<StoredRow>), TableError> {
+async fn read(tables: &Tables, name: &str) -> Result<(Reading, Vec<StoredRow>), TableError> {
     let asked_at = now(tables);
-    let rows = tables.read_rows(META, &[beginning_with(bytes_of(CLOCK))], PAGE_LEN).await?.rows;
-    let (_, time_ms) =
-        rows.last().and_then(|row| key_of::<(String, u64)>(&row.key)).unwrap_or_default();
+    let rows =
+        tables.read_rows(META, &[beginning_with(bytes_of(&(CLOCK, name)))], PAGE_LEN).await?.rows;
+    let (.., time_ms) =
+        rows.last().and_then(|row| key_of::<(String, String, u64)>(&row.key)).unwrap_or_default();
     Ok((Reading { time_ms, asked_at, answered_at: now(tables) }, rows))
 }
 
 /// Each expiry is taken, so a deletion that arrives late cannot delete an ID that has been used again.
-async fn delete_expired(tables: Tables, time_ms: u64) -> Result<(), TableError> {
+async fn delete_expired(tables: Tables, expired: RowRange) -> Result<(), TableError> {
     loop {
-        let page = tables.read_rows(EXPIRIES, &[before(time_ms)], PAGE_LEN).await?;
+        let page = tables.read_rows(EXPIRIES, std::slice::from_ref(&expired), PAGE_LEN).await?;
         let mut changes = Vec::new();
         for row in page.rows {
-            let key = row.key.get(size_of::<u64>()..).unwrap_or_default().to_vec();
+            let key = row.key.get(expired.to.len()..).unwrap_or_default().to_vec();
             changes.push(RowChange { table: REQUESTS, key, action: RowAction::Delete });
             changes.push(take(EXPIRIES, row.key));
         }
@@ -127,10 +156,6 @@ async fn delete_expired(tables: Tables, time_ms: u64) -> Result<(), TableError> 
             return Ok(());
         }
     }
-}
-
-fn before(time_ms: u64) -> RowRange {
-    RowRange { from: Vec::new(), to: bytes_of(&time_ms) }
 }
 
 fn now(tables: &Tables) -> Duration {

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::DurableError;
 use super::stored::{META, put};
 use super::sweep::SWEEP_INTERVAL;
-use crate::catalog::{DURABLE_META, HAS_ROWS, IS_NEW, STATES, STAYS_EMBEDDED};
+use crate::catalog::{DURABLE_META, HAS_ROWS, IS_NEW, LIVES, STATES, STAYS_EMBEDDED};
 use crate::database::Purpose;
 use crate::error::TableError;
 use crate::fetch::{Direction, Wanted};
@@ -93,6 +93,10 @@ impl Tables {
                 timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
             if self.read_format().await? == DurableFormat::Undecided {
                 let peers = releases_of_peers(self.node()).await;
+                if peers.values().any(|release| *release == Release::Unknown) {
+                    return Err(self.store_trouble());
+                }
+
                 let is_mixed = self.has_peers_with_other_tables()
                     || peers.values().any(|release| *release == Release::Earlier);
                 self.raise_format(if is_mixed {
@@ -107,7 +111,7 @@ impl Tables {
         let has_rows = known.has_rows.load(SeqCst);
         if !has_rows && !known.has_advised.swap(true, SeqCst) {
             tracing::warn!(node = %self.node().name(),
-                "the store keeps durable messages and request IDs in the format of 0.1.4, which has low limits: once you will not roll back to that release, run `durable switch` in the shell, or call `switch_durable_format`");
+                "the store keeps durable messages and request IDs in the format of 0.1.4, which has low limits: once all nodes share a store that supports rows, and you will not roll back to that release, run `durable switch` in the shell, or call `switch_durable_format`");
         }
         Ok(has_rows)
     }
@@ -159,7 +163,8 @@ impl Tables {
 
 pub(super) fn format_in(View { rows, .. }: &View) -> DurableFormat {
     let has = |key| rows.get(DURABLE_META, key).is_some();
-    let is_new = has(IS_NEW) || rows.within(STATES, Span::default()).next().is_none();
+    // An excerpt shows only whether there is a state.
+    let is_new = has(IS_NEW) || (rows.table(LIVES).is_none() && rows.table(STATES).is_none());
     if has(HAS_ROWS) {
         DurableFormat::Rows
     } else if is_new && !has(STAYS_EMBEDDED) {

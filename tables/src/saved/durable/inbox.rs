@@ -9,7 +9,7 @@ use std::ops::Bound;
 use starlings_runtime::ordered::OrdSet;
 
 use super::row_store::PAGE_LEN;
-use super::stored::{Channel, MessageRow, by_channel, decode};
+use super::stored::{Channel, MessageRow, by_channel};
 use crate::store::{RowPage, StoredRow};
 
 /// Most channels of one receiver that wait for a read or a wake-up. A sweep finds further ones.
@@ -33,7 +33,7 @@ pub(super) struct Delivery {
 impl Delivery {
     /// Returns `None` for a message that waits for its retry, or that is damaged and waits for the operator.
     pub(super) fn if_due(stored: &StoredRow, now: u64) -> Option<Self> {
-        let row = decode::<MessageRow>(&stored.value).filter(|row| row.is_due(now))?;
+        let row = MessageRow::decode(&stored.value).filter(|row| row.is_due(now))?;
         Some(Self { key: stored.key.clone(), row })
     }
 }

@@ -75,7 +75,7 @@ impl Undelivered {
         };
         let tables = Tables::of(&self.node);
         let Some(value) = tables.find_row(MESSAGES, key.clone()).await? else { return Ok(false) };
-        let mut row: MessageRow = decode(&value).unwrap_or_default();
+        let mut row = MessageRow::decode(&value).unwrap_or_default();
 
         let is_done = if discards {
             tables.change_rows(&[take(MESSAGES, key.clone())]).await?

@@ -72,7 +72,7 @@ impl Instance {
             if let Some(old) = old {
                 self.convert(old, retention).await?;
             }
-            let clock = StoreClock::of(&self.tables).await?;
+            let clock = StoreClock::of(&self.tables, &self.key).await?;
             let backlogs = node.extension(Backlogs::default);
             self.state.lock().book().in_rows =
                 Some(Arc::new(InRows { receiver, retention, clock, backlogs }));
@@ -81,7 +81,7 @@ impl Instance {
         }
 
         if self.key.kind.is_empty() {
-            node.run(Arc::clone(self).sweep_singleton());
+            node.run(Arc::clone(self).drive_singleton());
         }
         Ok(())
     }

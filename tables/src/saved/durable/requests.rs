@@ -186,7 +186,11 @@ pub(super) fn handle_next<A: Durable>(instance: &Instance, actor: &mut A, cx: &m
     else {
         return false;
     };
-    answer(instance, actor, cx, call, stored.as_deref());
+
+    // A caller that has given up may have sent further messages, which this call must not follow.
+    if !call.reply.is_given_up() {
+        answer(instance, actor, cx, call, stored.as_deref());
+    }
     true
 }
 

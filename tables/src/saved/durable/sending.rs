@@ -8,9 +8,7 @@ use starlings_runtime::service::{Gate as _, Problem};
 
 use super::book::{InRows, Receipt};
 use super::ledger::{Address, Answer};
-use super::stored::{
-    Channel, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, request_key, take,
-};
+use super::stored::{Channel, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, take};
 use super::turn::{Update, call_error};
 use super::waking::wake;
 use super::wire::Message;
@@ -62,7 +60,7 @@ impl Instance {
                 message,
                 sent_at: self.wall_clock_ms(),
                 origin: None,
-                failure: None,
+                ..MessageRow::default()
             };
             let change = row.append_to(Channel::new(&self.key, &receiver));
             *sent_bytes.entry(to).or_default() += change_bytes(&change);
@@ -77,7 +75,7 @@ impl Instance {
                 check_size(reply.len(), VALUE_BYTES_MAX)?;
                 let row = RequestRow { digest, reply };
                 let expires_at = in_rows.clock.deadline(&self.tables, in_rows.retention);
-                rows.extend(row.insert(request_key(&self.key, &request_id), expires_at));
+                rows.extend(row.insert(&self.key, &request_id, expires_at));
                 request = Some((request_id, row));
             }
         }

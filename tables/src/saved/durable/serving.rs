@@ -86,6 +86,7 @@ pub(super) fn apply_call<A: Durable>(
 }
 
 /// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
+/// Frozen: stores have its results.
 pub(super) fn digest(Message { method, arguments }: &Message) -> u64 {
     // Each argument is its name, its form and its value. `0xC0` is MessagePack's `nil`.
     let (mut digest, mut rest) = (xxh3_64(method.as_bytes()), &**arguments);
@@ -126,7 +127,17 @@ pub(super) fn apply<A: Durable>(
     let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
     let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
     decline_if(cx, A::IS_STRICT && is_err);
-    let receipt = reply.clone().map(|reply| receipt(reply, is_err));
+    let receipt = reply.clone().and_then(|reply| match receipt(reply, is_err) {
+        // Nobody gets this reply, so the message must stay stored.
+        Receipt::Row(_) | Receipt::Mark(..) if A::IS_STRICT && is_err => {
+            Err(CallError::BadMessage("the handler has returned an error".to_owned()))
+        }
+        receipt @ (Receipt::None
+        | Receipt::Reply
+        | Receipt::Row(_)
+        | Receipt::Mark(..)
+        | Receipt::Answer(_)) => Ok(receipt),
+    });
     match end_turn(turn, actor, cx, true, receipt).and(reply) {
         Ok(reply) => Ok(reply),
         Err(CallError::Overloaded) => Err(Response::Full),

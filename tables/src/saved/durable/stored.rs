@@ -46,6 +46,9 @@ pub(super) struct MessageRow {
     pub(super) sent_at: u64,
     pub(super) origin: Option<Origin>,
     pub(super) failure: Option<Failure>,
+    /// The fields of a later release, which an update must keep.
+    #[serde(skip)]
+    pub(super) later: Vec<u8>,
 }
 
 /// The place that a converted message had in its sender's ledger. A row of [`MARKS`] may show that it was applied.
@@ -95,6 +98,11 @@ impl Channel {
 }
 
 impl MessageRow {
+    pub(super) fn decode(value: &[u8]) -> Option<Self> {
+        let (row, later) = postcard::take_from_bytes::<Self>(value).ok()?;
+        Some(Self { later: later.to_vec(), ..row })
+    }
+
     pub(super) fn append_to(&self, channel: Channel) -> RowChange {
         RowChange {
             table: MESSAGES,
@@ -104,7 +112,11 @@ impl MessageRow {
     }
 
     pub(super) fn update(&self, key: Vec<u8>) -> RowChange {
-        RowChange { table: MESSAGES, key, action: RowAction::Update(encode(self).into()) }
+        RowChange {
+            table: MESSAGES,
+            key,
+            action: RowAction::Update([&*encode(self), &*self.later].concat().into()),
+        }
     }
 
     /// A retry that is further away than the longest pause was set by another clock, and is due too.
@@ -129,10 +141,22 @@ impl MessageRow {
 }
 
 impl RequestRow {
-    /// `expires_at` is a time of the [store's clock](super::expiry).
-    pub(super) fn insert(&self, key: Vec<u8>, expires_at: u64) -> [RowChange; 2] {
-        [put(EXPIRIES, [&expires_at.to_be_bytes(), &*key].concat(), &()), put(REQUESTS, key, self)]
+    /// `expires_at` is a time of the [actor's clock](super::expiry).
+    pub(super) fn insert(
+        &self,
+        actor: &StateKey,
+        request_id: &str,
+        expires_at: u64,
+    ) -> [RowChange; 2] {
+        let key = request_key(actor, request_id);
+        let expiry = [bytes_of(&(clock_name(actor), expires_at)), key.clone()].concat();
+        [put(EXPIRIES, expiry, &()), put(REQUESTS, key, self)]
     }
+}
+
+/// No kind contains a slash.
+pub(super) fn clock_name(StateKey { kind, key }: &StateKey) -> String {
+    if kind.is_empty() { format!("/{key}") } else { kind.to_string() }
 }
 
 pub(super) fn request_key(actor: &StateKey, request_id: &str) -> Vec<u8> {
@@ -210,14 +234,21 @@ mod tests {
 
         let message = Message { method: "m".to_owned(), arguments: vec![9].into() };
         let origin = Some(Origin { line: 3, number: 4 });
-        let mut row =
-            MessageRow { actor: "a".to_owned(), message, sent_at: 2, origin, failure: None };
+        let mut row = MessageRow {
+            actor: "a".to_owned(),
+            message,
+            sent_at: 2,
+            origin,
+            ..MessageRow::default()
+        };
         row.on_failed("e", 5);
         assert_eq!(encode(&row), [1, b'a', 1, b'm', 1, 9, 2, 1, 3, 4, 1, 1, b'e', 1, 105]);
+        let longer = [encode(&row), vec![6]].concat();
+        let updated = MessageRow::decode(&longer).unwrap().update(Vec::new());
+        assert_eq!(updated.action, RowAction::Update(longer.into()));
 
-        let [expiry, request] =
-            RequestRow { digest: 7, reply: vec![8].into() }.insert(request_key(&to, "i"), 1);
-        assert_eq!(expiry.key, b"\0\0\0\0\0\0\0\x01k\0\0r\0\0i\0\0");
+        let [expiry, request] = RequestRow { digest: 7, reply: vec![8].into() }.insert(&to, "i", 1);
+        assert_eq!(expiry.key, b"k\0\0\0\0\0\0\0\0\0\x01k\0\0r\0\0i\0\0");
         assert_eq!(request.action, RowAction::Put(vec![7, 1, 8].into()));
     }
 }

@@ -8,12 +8,14 @@ use starlings_runtime::Node;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{AskGate, HoldsKey};
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::expiry::StoreClock;
 use super::inbox::Delivery;
 use super::row_store::PAGE_LEN;
-use super::stored::{Channel, MESSAGES, beginning_with, by_channel, inbox_of, millis};
+use super::stored::{
+    Channel, MESSAGES, beginning_with, by_channel, change_bytes, inbox_of, millis,
+};
 use super::waking::{Receiver, is_lasting, report_undelivered};
 use super::wire::Request;
 use super::{Durable, embedded};
@@ -67,6 +69,7 @@ async fn drive_host(
     let tables = Tables::of(&node);
     tokio::join!(biased;
         sweep_kind(&tables, kind, holds, receiver),
+        StoreClock::drive_kind(&tables, kind),
         tables.drive_conversion(kind, holds, retention),
         embedded::wake_senders(&node, kind, holds, receiver),
     );
@@ -77,8 +80,7 @@ async fn sweep_kind(tables: &Tables, kind: &str, holds: &HoldsKey, receiver: Rec
     let waking = Arc::new(Mutex::new(OrdSet::new()));
     loop {
         sleep(SWEEP_INTERVAL).await;
-        // The clock's task must run even if no actor does.
-        if !tables.check_for_rows().await || StoreClock::of(tables).await.is_err() {
+        if !tables.check_for_rows().await {
             continue;
         }
 
@@ -119,16 +121,36 @@ async fn wake_or_fail(tables: &Tables, receiver: Receiver, to: &StateKey, due: V
     let error = error.to_string();
     let is_new = due.iter().any(|delivery| delivery.row.failure.is_none());
     report_undelivered(node, receiver.name, to, &error, is_new);
+
+    let mut changes = Vec::new();
     for Delivery { key, mut row } in due {
         row.on_failed(&error, millis(node.platform().wall_clock()));
-        if tables.change_rows(&[row.update(key)]).await.is_err() {
+        changes.push(row.update(key));
+    }
+    let largest = changes.iter().map(change_bytes).max().unwrap_or(1);
+    for batch in changes.chunks(crate::VALUE_BYTES_MAX.div_ceil(largest)) {
+        if tables.change_rows(batch).await.is_err() {
             return;
         }
     }
 }
 
 impl Instance {
-    pub(super) async fn sweep_singleton(self: Arc<Self>) {
+    /// Does for a singleton what a host does for its kind.
+    pub(super) async fn drive_singleton(self: Arc<Self>) {
+        let expiry = async {
+            if let Some(in_rows) = self.in_rows() {
+                in_rows.clock.drive(&self.tables).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.until(|state| state.has_exited) => {}
+            _ = async { tokio::join!(biased; self.sweep_singleton(), expiry) } => {}
+        }
+    }
+
+    async fn sweep_singleton(self: &Arc<Self>) {
         loop {
             if self.in_rows().is_some() {
                 let mut scan = Scan(Some(inbox_of(&self.key)));
@@ -139,9 +161,7 @@ impl Instance {
                 self.tables.node().notify(&self.pid, AskGate);
             }
 
-            if timeout(SWEEP_INTERVAL, self.until(|state| state.has_exited)).await.is_ok() {
-                return;
-            }
+            sleep(SWEEP_INTERVAL).await;
         }
     }
 }

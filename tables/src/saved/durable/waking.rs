@@ -88,7 +88,15 @@ pub(super) fn wake(
         while let Some(channels) = wake_ups.take_next(&to) {
             let outcome = receiver.ask(&own, to.parts(), &Request::Read { channels }).await;
             if let Some(error) = outcome.err().filter(|error| is_lasting(&own, error)) {
-                report_undelivered(&own, &to.actor, &to.state_key(), &error.to_string(), true);
+                // A host's sweep logs the other causes, once for each message.
+                let has_no_host = matches!(error, RefError::Unavailable(_));
+                report_undelivered(
+                    &own,
+                    &to.actor,
+                    &to.state_key(),
+                    &error.to_string(),
+                    has_no_host,
+                );
             }
         }
     });

@@ -169,6 +169,8 @@ fn the_tables_refuse_new_request_ids_at_their_limit_until_some_expire() {
 #[test]
 fn a_request_id_outlasts_an_outage_and_a_jump_of_the_clock_and_then_leaves_nothing() {
     on_each(&[Store::Database], children, async |world, node| {
+        let others = || vec![Keyed::<Invoice>::default().shards(4).into_child("others")];
+        start_with(world, ["b"], Store::Database, others).await?;
         invoice(&node).add().idempotency_key("1").await?;
         world.break_database(&[&node], DatabaseFault::Unreachable);
         world.set_clock(&node, world.now() + secs(86_400));
@@ -224,6 +226,20 @@ fn a_copy_to_a_database_carries_messages_and_request_ids() {
         node.tables().copy_states_to(world.database()).await?;
         sleep(secs(6)).await;
         assert_eq!(late(&node).notes().await?, [0, 1, 2]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_call_that_times_out_during_its_lookup_never_runs() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        account(&node, "k").deposit(1).await?;
+        world.break_database(&[&node], DatabaseFault::Unreachable);
+        account(&node, "k").deposit(2).timeout(ms(100)).idempotency_key("1").await.unwrap_err();
+
+        world.heal();
+        sleep(secs(3)).await;
+        assert_eq!(account(&node, "k").balance().await?, OPENING_BALANCE + 1);
         Ok(())
     });
 }

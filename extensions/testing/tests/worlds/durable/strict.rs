@@ -80,3 +80,30 @@ fn a_failing_reminder_commits_nothing_and_clearing_cancels_the_reminders_of_one_
         Ok(())
     });
 }
+
+/// A later build of [`Account`], whose cast has become a call.
+#[derive(Default, Serialize, Deserialize)]
+struct Declining(u64);
+
+#[actor(name = "test.account", durable = Strict)]
+impl Declining {
+    #[call]
+    fn note(&mut self, number: u64) -> Result<(), String> {
+        self.0 = number;
+        Err("declined".to_owned())
+    }
+}
+
+#[test]
+fn a_stored_message_whose_call_returns_an_error_stays_stored() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        treasury(&node).tell(late(&node), 1, 1).await?;
+        let later = || vec![Keyed::<Declining>::default().shards(4).into_child("late")];
+        start_with(world, ["b"], Store::Database, later).await?;
+        sleep(secs(20)).await;
+
+        let listed = node.undelivered::<Account>("treasury", 10).await?;
+        assert!(listed[0].error.contains("has returned an error"), "{}", listed[0].error);
+        Ok(())
+    });
+}
