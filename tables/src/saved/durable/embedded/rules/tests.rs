@@ -158,6 +158,8 @@ impl Model {
             | Request::Wake { .. }
             | Request::Repair { .. }
             | Request::Watch(_)
+            | Request::Read { .. }
+            | Request::Resume
             | Request::Remind { .. } => unreachable!(),
         };
         (self.receiver.commit(instance) || self.flaw == Flaw::AnswerBeforeCommit)
