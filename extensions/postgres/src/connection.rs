@@ -8,6 +8,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
+use starlings_tables::TableError;
 use starlings_tables::store::DatabaseError;
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout};
@@ -25,6 +26,9 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The SQLSTATE of a statement that has missed its deadline.
 pub(crate) const TOO_LATE: &str = "SL004";
+
+/// The SQLSTATE of a statement that takes a row which is missing.
+const ROW_TAKEN: &str = "SL005";
 
 /// How long a reading of the schema's version and the server's clock is used.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -288,6 +292,12 @@ impl From<Failure> for DatabaseError {
             Self::Misconfigured(format!(
                 "the schema `starlings` is missing: call `migrate` first ({message})"
             ))
+        } else if [SqlState::UNDEFINED_FUNCTION, SqlState::CASE_NOT_FOUND].contains(error.code()) {
+            Self::Misconfigured(format!(
+                "the schema `starlings` is too old for this operation: call `migrate` first ({message})"
+            ))
+        } else if error.code().code() == ROW_TAKEN {
+            Self::Rejected(|| TableError::Replaced)
         } else if *error.code() == SqlState::LOCK_NOT_AVAILABLE {
             Self::Unavailable(
                 "another transaction has locked a row that the operation needs".to_owned(),

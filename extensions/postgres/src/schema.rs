@@ -16,10 +16,14 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/3.sql"),
     include_str!("../migrations/4.sql"),
     include_str!("../migrations/5.sql"),
+    include_str!("../migrations/6.sql"),
 ];
 
-/// The oldest schema that has all that this build calls.
+/// The oldest schema that this build can start with.
 const VERSION_MIN: usize = 4;
+
+/// The first schema that has the rows of durable actors.
+const VERSION_WITH_ROWS: usize = 6;
 
 pub(crate) const READ_META: &str =
     "select store_id, version, oldest_client, starlings.micros() as clock from starlings.meta";
@@ -47,6 +51,7 @@ const FIND_META: &str =
 const ADOPT_COPY: &str = "
     insert into starlings.meta select gen_random_uuid(), 4 + count(*), 1, starlings.micros() from pg_catalog.pg_attribute
     where attrelid = 'starlings.jobs'::regclass and attname = 'parameters'
+        or attrelid = 'starlings.meta'::regclass and attname = 'durable_format'
     having to_regclass('starlings.meta_has_one_row') is not null";
 
 pub(crate) async fn is_new(settings: &Settings) -> Result<bool, DatabaseError> {
@@ -94,16 +99,26 @@ pub(crate) async fn migrate(settings: &Settings) -> Result<String, DatabaseError
 }
 
 async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
+    let mut is_copy = false;
     let version = if connection.query(FIND_META, &[]).await?.is_empty() {
         0
     } else {
-        if connection.query(READ_META, &[]).await?.is_empty() {
+        is_copy = connection.query(READ_META, &[]).await?.is_empty();
+        if is_copy {
             connection.execute(ADOPT_COPY).await?;
         }
         version_in(&meta_in(connection.query(READ_META, &[]).await?)?, "version")?
     };
+
     for script in MIGRATIONS.iter().skip(version) {
         connection.execute(script).await?;
+    }
+
+    if is_copy {
+        connection.execute("select starlings.infer_durable_format()").await?;
+    } else if (1..VERSION_WITH_ROWS).contains(&version) {
+        // An earlier release has created the store, and must be able to return even if it has stored nothing yet.
+        connection.execute("select starlings.raise_durable_format(1::smallint)").await?;
     }
     Ok(())
 }

@@ -1,11 +1,14 @@
-//! Saved state and locks. Each operation is one statement; `migrations/1.sql` has the functions.
+//! Saved state and locks. Each operation is one statement; `migrations` has the functions.
 //!
 //! Settings can be hidden, or change between two readings, so each write asks for a synchronous commit. The request is
 //! part of the statement, because a pooler keeps no session settings, and a trigger would need a migration.
 
+mod rows;
+
 use starlings_tables::store::{
-    Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace,
-    Renewal, Renewed, StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
+    Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, DurableFormat, HeldKey, Loaded,
+    LockSpace, Renewal, Renewed, RowChange, RowPage, RowRange, RowTable, RowsSize, StateChange,
+    StateKey, StateRange, StateWrite, Store, StoredState,
 };
 use starlings_tables::{TableError, Token};
 use tokio_postgres::Row;
@@ -15,12 +18,18 @@ use crate::connection::{DURABLY, Failure, get, only};
 use crate::parameters::Parameters;
 use crate::{Postgres, schema};
 
-/// An open transaction keeps autovacuum from removing dead rows, which slows the queues down.
+/// An open transaction keeps autovacuum from removing dead rows, which slows queues and inboxes down.
 const GAUGES: &str = "
     select 'dead_job_rows' as name, n_dead_tup as value from pg_stat_user_tables where relid = 'starlings.jobs'::regclass
     union all
+    select 'dead_durable_rows', n_dead_tup from pg_stat_user_tables where relid = to_regclass('starlings.durable_rows')
+    union all
     select 'oldest_transaction_age', coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0)::bigint
     from pg_stat_activity where datname = current_database()";
+
+/// The parameter `$1`, in an expression that lets its statement pass `starlings.fence_old_client`. An argument is evaluated before
+/// its function runs, and schemas without the fence ignore the setting, so one statement serves all of them.
+const PAST_FENCE: &str = "case when set_config('starlings.client', '6', true) <> '' then $1 end";
 
 /// The [`Attachment`] for a change of a queue.
 pub(crate) struct JobChange {
@@ -57,7 +66,7 @@ impl Store for Postgres {
             ];
             let text = &format!(
                 "select store_id, owner, form, value, {DURABLY}
-                from starlings.meta left join starlings.take_state_over($1, $2, $3, $4) on true"
+                from starlings.meta left join starlings.take_state_over({PAST_FENCE}, $2, $3, $4) on true"
             );
             self.loaded(text, parameters).await
         })
@@ -80,7 +89,7 @@ impl Store for Postgres {
                 .iter()
                 .map(|it| self.json_of(it))
                 .collect::<Result<Vec<_>, _>>()?;
-            let parameters: &Parameters<'_> = &[
+            let of_state: &Parameters<'_> = &[
                 (&write.key.kind.as_bytes(), Type::BYTEA),
                 (&write.key.key.as_bytes(), Type::BYTEA),
                 (&write.owner.cast_signed(), Type::INT8),
@@ -90,16 +99,28 @@ impl Store for Postgres {
                 (&state.map(|it| &it.bytes), Type::BYTEA),
                 (&job_changes, Type::TEXT_ARRAY),
             ];
-            let pool = &self.inner.pool;
-            let text = |deadline| {
+
+            let columns = rows::Columns::new(&write.rows);
+            let mut parameters = of_state.to_vec();
+            // Only the first function exists before schema 6.
+            let (function, of_rows) = if write.rows.is_empty() {
+                ("write_state", "")
+            } else {
+                parameters.extend(columns.parameters());
+                ("write_state_and_rows", ", $9, $10, $11")
+            };
+            let text = |deadline: &str| {
                 format!(
-                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, {deadline}) as owner, {DURABLY}"
+                    "select starlings.{function}({PAST_FENCE}, $2, $3, $4, $5, $6, $7, $8{of_rows}, {deadline}) as owner, {DURABLY}"
                 )
             };
+
+            let pool = &self.inner.pool;
             let rows = if job_changes.is_empty() {
-                pool.query(&text("null"), parameters).await
+                pool.query(&text("null"), &parameters).await
             } else {
-                pool.save_with_jobs(&text("$9"), parameters).await
+                let deadline = format!("${}", parameters.len() + 1);
+                pool.save_with_jobs(&text(&deadline), &parameters).await
             };
             #[cfg(feature = "jobs")]
             if rows.as_ref().is_err_and(|failure| failure.has_code(Self::JOB_STALE)) {
@@ -241,6 +262,38 @@ impl Store for Postgres {
         Box::pin(async move {
             let rows = self.inner.pool.query(GAUGES, &[]).await?;
             rows.iter().map(|row| Ok((get(row, "name")?, unsigned(row, "value")?))).collect()
+        })
+    }
+
+    fn durable_format(&self) -> Answer<'_, DurableFormat> {
+        Box::pin(rows::format(self))
+    }
+
+    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
+        Box::pin(rows::raise_format(self, format))
+    }
+
+    fn rows<'a>(
+        &'a self,
+        table: RowTable,
+        ranges: &'a [RowRange],
+        count: usize,
+    ) -> Answer<'a, RowPage> {
+        Box::pin(rows::read(self, table, ranges, count))
+    }
+
+    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
+        Box::pin(rows::measure(self, table, range))
+    }
+
+    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
+        Box::pin(rows::change(self, changes))
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        Box::pin(async move {
+            let rows = self.inner.pool.query("select starlings.kinds() as key", &[]).await?;
+            rows.iter().map(key_in).collect()
         })
     }
 }

@@ -31,7 +31,7 @@ local function current_boot()
   end
   local epoch = string.format('%.0f', math.max((tonumber(meta[2]) or 0) + 1, now * 1000))
   -- This write comes first, since a server that is out of memory refuses only the first write of a script.
-  redis.call('HSET', META, 'format', 1, 'run_id', run_id, 'epoch', epoch, 'no_grants_before', now + SESSION_MILLIS)
+  set_meta('format', format or 1, 'run_id', run_id, 'epoch', epoch, 'no_grants_before', now + SESSION_MILLIS)
   for _, owner in ipairs(redis.call('ZRANGE', SESSIONS, 0, -1)) do
     end_session(owner)
   end
@@ -58,7 +58,7 @@ if operation == 'acquire' or operation == 'renew' then
   if replicating ~= '' then
     if replicated ~= replicating then
       allow_writes_when_full()
-      redis.call('HSET', META, 'replicated', replicating)
+      set_meta('replicated', replicating)
     end
     refusal = 'has replicas, and a failover could grant a lock twice: use a server without replicas for locks'
   elseif replicated == promoted_from then

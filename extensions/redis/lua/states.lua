@@ -15,7 +15,7 @@ local function answer_to_write(answer, has_written)
   if not (data_id and has_written) then
     data_id = data_id or table.concat(redis.call('TIME'), '.')
     allow_writes_when_full()
-    redis.call('HSET', META, 'data_id', data_id)
+    set_meta('data_id', data_id)
   end
   return { data_id, answer }
 end
@@ -30,18 +30,27 @@ if operation == 'write' then
     return answer_to_write(stored[1], false)
   elseif tonumber(number) <= tonumber(stored[2]) then
     return answer_to_write(owner, false)
-  elseif change == 'save' then
+  end
+
+  local first_row = change == 'save' and 9 or 7
+  local position = prepare_rows(first_row)
+  if not position then
+    return redis.error_reply(TAKEN)
+  end
+
+  if change == 'save' then
     redis.call('HSET', state, 'number', number, 'form', ARGV[7], 'value', ARGV[8])
     if not stored[3] then
       redis.call('ZADD', 'starlings:keys:' .. kind, 0, key)
     end
-  elseif change == 'keep' then
-    allow_writes_when_full()
-    redis.call('HSET', state, 'number', number)
-  elseif change == 'remove' or not stored[3] then
+  elseif change == 'remove' or (change == 'remove if empty' and not stored[3]) then
     redis.call('DEL', state)
     redis.call('ZREM', 'starlings:keys:' .. kind, key)
+  else
+    allow_writes_when_full()
+    redis.call('HSET', state, 'number', number)
   end
+  apply_rows(first_row, position)
   return answer_to_write(owner, change == 'save')
 elseif operation == 'load' or operation == 'take over' then
   local state, after, before = state_key(kind, key), ARGV[4], ARGV[5] or false
@@ -73,4 +82,23 @@ elseif operation == 'list' then
     end
   end
   return { data_id or '', states }
+elseif operation == 'kinds' then
+  return { data_id or '', redis.call('SCAN', ARGV[2], 'MATCH', 'starlings:keys:*', 'COUNT', 10000) }
+elseif operation == 'format' then
+  return { data_id or '', durable_format() }
+elseif operation == 'raise format' then
+  raise_durable_format(ARGV[2])
+  return answer_to_write(false, false)
+elseif operation == 'read rows' then
+  return { data_id or '', read_rows(tonumber(ARGV[2]), 3) }
+elseif operation == 'measure rows' then
+  return { data_id or '', measure_rows(ARGV[2], ARGV[3]) }
+elseif operation == 'change rows' then
+  local position = prepare_rows(2)
+  if not position then
+    return redis.error_reply(TAKEN)
+  end
+  allow_writes_when_full()
+  apply_rows(2, position)
+  return answer_to_write(false, false)
 end

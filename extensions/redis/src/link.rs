@@ -10,6 +10,7 @@ use redis::{
     AsyncConnectionConfig, Client, ErrorKind, FromRedisValue, RedisError, RedisResult,
     ScriptInvocation,
 };
+use starlings_tables::TableError;
 use starlings_tables::store::DatabaseError;
 use tokio::task::JoinError;
 use tokio::time::{Instant, timeout};
@@ -155,6 +156,10 @@ impl Link {
 
     /// The error of an operation that the server has not carried out.
     pub(crate) fn refusal(&self, error: &RedisError) -> DatabaseError {
+        if error.code() == Some("TAKEN") {
+            return DatabaseError::Rejected(|| TableError::Replaced);
+        }
+
         let why = format!("{}: {error}", self.name());
         let kinds = [ErrorKind::AuthenticationFailed, ErrorKind::InvalidClientConfig];
         let is_of_settings = kinds.contains(&error.kind())

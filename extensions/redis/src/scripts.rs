@@ -12,7 +12,10 @@ impl Scripts {
     pub(crate) fn new() -> Self {
         let script = |body: &str| Script::new(&[include_str!("../lua/common.lua"), body].concat());
         Self {
-            states: script(include_str!("../lua/states.lua")),
+            states: script(concat!(
+                include_str!("../lua/rows.lua"),
+                include_str!("../lua/states.lua")
+            )),
             locks: script(include_str!("../lua/locks.lua")),
             meet: script(include_str!("../lua/meet.lua")),
         }

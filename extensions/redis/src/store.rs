@@ -3,18 +3,26 @@
 //! After a failover of Redis, the old primary refuses locks and the promoted one grants them, because clients are sent
 //! to the latter. The price is that a primary whose replica was merely removed needs one command from an operator.
 
+mod rows;
+
 use std::sync::Arc;
 
 use redis::{FromRedisValue, ToRedisArgs};
+use starlings_runtime::ordered::OrdSet;
 use starlings_tables::store::{
-    Acquired, Answer, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace, Renewal, Renewed,
-    StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
+    Acquired, Answer, Claim, ClaimId, DatabaseError, DurableFormat, HeldKey, Loaded, LockSpace,
+    Renewal, Renewed, RowChange, RowPage, RowRange, RowTable, RowsSize, StateChange, StateKey,
+    StateRange, StateWrite, Store, StoredState,
 };
 use starlings_tables::{TableError, Token};
 
 use crate::link::Link;
 use crate::server::{Need, Server};
 use crate::{Inner, Redis};
+use rows::Changes;
+
+/// The operations of `lua/states.lua` whose answers wait for the disk.
+const WRITES: [&str; 4] = ["write", "take over", "raise format", "change rows"];
 
 /// A key after its space, and its session, claim and holder.
 type HeldReply = (String, u64, u64, Vec<u8>);
@@ -54,7 +62,8 @@ impl Store for Redis {
                 StateChange::RemoveIfEmpty => ("remove if empty", None),
             };
             let StateWrite { key, owner, number, .. } = write;
-            self.on_states("write", (&*key.kind, &*key.key, owner, number, change, state)).await
+            let of_state = (&*key.kind, &*key.key, owner, number, change, state);
+            self.on_states("write", (of_state, Changes(&write.rows))).await
         })
     }
 
@@ -132,6 +141,46 @@ impl Store for Redis {
             Ok(all.into_iter().map(held_key_of).collect())
         })
     }
+
+    fn durable_format(&self) -> Answer<'_, DurableFormat> {
+        Box::pin(rows::format(self))
+    }
+
+    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
+        Box::pin(rows::raise_format(self, format))
+    }
+
+    fn rows<'a>(
+        &'a self,
+        table: RowTable,
+        ranges: &'a [RowRange],
+        count: usize,
+    ) -> Answer<'a, RowPage> {
+        Box::pin(rows::read(self, table, ranges, count))
+    }
+
+    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
+        Box::pin(rows::measure(self, table, range))
+    }
+
+    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
+        Box::pin(self.on_states("change rows", Changes(changes)))
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        Box::pin(async move {
+            let (mut kinds, mut cursor) = (OrdSet::new(), 0_u64);
+            loop {
+                let keys: Vec<String>;
+                (cursor, keys) = self.on_states("kinds", cursor).await?;
+                let found = keys.iter().filter_map(|key| key.strip_prefix("starlings:keys:"));
+                kinds.extend(found.map(str::to_owned));
+                if cursor == 0 {
+                    return Ok(kinds.into_iter().collect());
+                }
+            }
+        })
+    }
 }
 
 impl Redis {
@@ -144,7 +193,7 @@ impl Redis {
         let (known, is_strict) = (self.data_id.lock().clone(), !self.accepts_lost_writes);
         let need = if is_strict { Need::Durability } else { Need::NoEviction };
         let arguments = (operation, arguments, if is_strict { &*known } else { "" });
-        let must_sync = is_strict && ["write", "take over"].contains(&operation);
+        let must_sync = is_strict && WRITES.contains(&operation);
         let (found, answer) = if must_sync && link.checked(need).await?.server.has_waitaof {
             batches.write(arguments).await?
         } else {
