@@ -29,6 +29,16 @@ pub(super) trait Record: Send + Sync {
     /// Sets or removes the state within [`Record::commit`]. The instance stays the owner.
     fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>);
 
+    /// Removes the state of a durable actor within [`Record::commit`]. The record is never without its owner, so the commit can
+    /// be repeated.
+    fn clear_state(&self, tx: &mut Tx<'_>) {
+        self.set_state(tx, None);
+    }
+
+    /// Gives a [`Record::commit`] an id, so that it takes effect once if it is repeated before any other. Returns `true` if it is
+    /// known to have done so.
+    fn is_repeat(&self, tx: &mut Tx<'_>, id: u64) -> bool;
+
     /// Reads the owner as of a moment after this call.
     fn owner(&self) -> Answer<'_, Owner>;
 

@@ -12,6 +12,7 @@ use starlings_runtime::BoxFuture;
 use starlings_runtime::service::Form;
 
 use super::durable::record::{has_ledger, join, split};
+use super::fields;
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
@@ -187,7 +188,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// [`max_staleness`](crate::SaveState::max_staleness) describes the bound. So reset a singleton that is in use
     /// through a method of its own that calls `remove_saved`.
     ///
-    /// A durable actor keeps its outbox and still recognizes repeats, as after [`clear_state`](crate::durable::DurableCx::clear_state).
+    /// A durable actor's messages and reminders are still delivered, and its request IDs stay until they expire.
     ///
     /// # Errors
     /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].
@@ -256,7 +257,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     ) -> Option<Result<(String, T), TableError>> {
         let (bytes, form) = split(bytes, form).state?;
         let subject = || state_text(&row_key(self.kind.as_deref().unwrap_or_default(), &key));
-        let state = self.tables.node().read_kept(bytes, form);
+        let state = fields::open(self.tables.node(), bytes, form).map(|opened| opened.value);
         Some(state.map_err(|why| TableError::BadValue(why).about(subject)).map(|it| (key, it)))
     }
 }
