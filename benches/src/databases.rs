@@ -35,7 +35,8 @@ const PG_SETUP: &str = "
     insert into starlings.sessions values (1, 'pgbench', 'infinity') on conflict do nothing";
 
 const PG_SAVE: &str = r"\set number :number + 1
-    select starlings.write_state('pgbench', int4send(:client_id), 1, :number, 'save', 0, :value, '{}', null)";
+    select starlings.write_state(case when set_config('starlings.client', '6', true) <> '' then bytea 'pgbench' end,
+        int4send(:client_id), 1, :number, 'save', 0, :value, '{}', null)";
 
 const PG_LOCK: &str = r"\set number :number + 1
     \set claim :number * 8 + :client_id

@@ -199,6 +199,12 @@ fn head_in(row: &Row) -> Result<Option<Head>, TableError> {
 }
 
 impl Queue {
+    fn attach(&self, tx: &mut Tx<'_>, json: String) -> Result<(), TableError> {
+        // Arguments are written in hexadecimal.
+        let bytes = json.len() / 2;
+        tx.attach(Box::new(JobChange { postgres: self.postgres.clone(), json }), bytes)
+    }
+
     /// Reads the status of a job, if its row meets a condition in SQL.
     async fn status_if(&self, id: JobId, condition: &str) -> Result<Option<Status>, TableError> {
         let text = format!(
@@ -250,11 +256,16 @@ impl QueueStore for Queue {
     }
 
     fn change_within(&self, tx: &mut Tx<'_>, change: &Change) -> Result<Changed, TableError> {
-        let json = json_of(&self.name, change);
-        // Arguments are written in hexadecimal.
-        let bytes = json.len() / 2;
-        tx.attach(Box::new(JobChange { postgres: self.postgres.clone(), json }), bytes)
-            .map(|()| change.expected())
+        self.attach(tx, json_of(&self.name, change)).map(|()| change.expected())
+    }
+
+    fn cancel_reminders_within(
+        &self,
+        tx: &mut Tx<'_>,
+        kind: &str,
+        key: &str,
+    ) -> Result<(), TableError> {
+        self.attach(tx, rows::reminders_cancellation(&self.name, kind, key))
     }
 
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>> {

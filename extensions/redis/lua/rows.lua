@@ -15,10 +15,6 @@ end
 
 -- Every script of 0.1.4 refuses format 2.
 local function raise_durable_format(wanted)
-  if wanted == 'rows' and durable_format() == 'embedded' then
-    -- The switch cannot be undone, so a user who may not list the kinds to convert must fail here.
-    redis.call('SCAN', 0, 'COUNT', 1)
-  end
   allow_writes_when_full()
   set_meta('format', wanted == 'rows' and 2 or format or 1)
   redis.call('HDEL', META, 'undecided')

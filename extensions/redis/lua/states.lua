@@ -87,6 +87,10 @@ elseif operation == 'kinds' then
 elseif operation == 'format' then
   return { data_id or '', durable_format() }
 elseif operation == 'raise format' then
+  -- The switch cannot be undone, so a user who may not list the kinds to convert must fail here.
+  if ARGV[2] == 'rows' and durable_format() == 'embedded' and redis.pcall('SCAN', 0, 'COUNT', 1).err then
+    return redis.error_reply('NOPERM the store was not switched: allow this user `SCAN`')
+  end
   raise_durable_format(ARGV[2])
   return answer_to_write(false, false)
 elseif operation == 'read rows' then

@@ -1,22 +1,25 @@
-//! One of three nodes that `tests/databases/upgrade.rs` upgrades: `ledger-node NUMBER HOST STORE`, where the store is a folder or
-//! a Postgres URL. `.ci/upgrade` also builds this file against the previous release.
+//! One of three nodes that `tests/databases/upgrade.rs` upgrades. `.ci/upgrade` also builds this file against the previous release.
 //!
 //! Each number is entered in a ledger by a call, a reminder or a job, or in an account by a durable send, or it names a kept key.
-//! The node reads the commands `load FIRST` and `list`, and shuts down at the end of its input. It prints `accepted N`, and
-//! `found N` for each entry that it lists and each kept key that starts.
+//! An account also sends the number to an archive. No node hosts archives at first, so those messages wait throughout the upgrade.
+//! The node prints `found N` for each kept key that starts, and shuts down at the end of its input.
+//!
+//! | Command | Effect | Prints |
+//! |---|---|---|
+//! | `load N` | submits numbers from N on | `accepted` |
+//! | `switch 0` | switches the store to rows | `switched` or `refused` |
+//! | `archive 0` | hosts archives | |
+//! | `repeat N` | repeats a transfer with its request ID | `repeated`, after `doubled` if it has run twice |
+//! | `list 0` | lists all entries | `found` or `archived`, after `misplaced` if a send was lost, doubled or overtaken |
 
 use std::collections::BTreeSet;
-use std::error::Error;
-use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
-use starlings_postgres::Postgres;
+use starlings_tests::trio::{self, Failure};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-
-type Failure = Box<dyn Error + Send + Sync>;
 
 const LEDGERS: u64 = 31;
 const CLIENTS: u64 = 5;
@@ -62,29 +65,47 @@ fn ledger(node: &Node, number: u64) -> Ref<Ledger> {
     node.keyed("ledgers").get((number % LEDGERS).to_string())
 }
 
+/// Each account and each archive has one sender.
 #[derive(Default, Serialize, Deserialize)]
-struct Account(BTreeSet<u64>);
+struct Account {
+    sent: Vec<u64>,
+    deposits: Vec<Deposit>,
+}
 
-#[actor(name = "test.account", durable = true)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Deposit {
+    number: u64,
+    /// How many the sender has sent before.
+    index: usize,
+}
+
+#[actor(name = "test.account", durable = true, idempotency_secs = 3600)]
 impl Account {
+    /// Returns whether this is the first run for the number.
     #[call]
-    fn transfer(&mut self, to: Ref<Self>, number: u64, cx: &mut Cx<Self>) {
-        cx.send(&to).deposit(number);
+    fn transfer(&mut self, to: Ref<Self>, number: u64, cx: &mut Cx<Self>) -> bool {
+        let is_first = !self.sent.contains(&number);
+        let deposit = Deposit { number, index: self.sent.len() };
+        let archive = account(cx.node(), "archives", number);
+        self.sent.push(number);
+        cx.send(&to).deposit(deposit);
+        cx.send(&archive).deposit(deposit);
+        is_first
     }
 
     #[call]
-    fn deposit(&mut self, number: u64) {
-        self.0.insert(number);
+    fn deposit(&mut self, deposit: Deposit) {
+        self.deposits.push(deposit);
     }
 
     #[call]
-    fn deposits(&self) -> BTreeSet<u64> {
-        self.0.clone()
+    fn deposits(&self) -> Vec<Deposit> {
+        self.deposits.clone()
     }
 }
 
-fn account(node: &Node, number: u64) -> Ref<Account> {
-    node.keyed("accounts").get((number % LEDGERS).to_string())
+fn account(node: &Node, kind: &str, number: u64) -> Ref<Account> {
+    node.keyed(kind).get((number % LEDGERS).to_string())
 }
 
 #[remote(name = "test.enter")]
@@ -99,9 +120,12 @@ async fn submit(node: &Node, number: u64) -> Result<(), Failure> {
         1 => ledger(node, number).enter_later(number).await??,
         2 => drop(node.queue("entries").add(enter, number).after(DELAY).await?),
         3 => {
-            let (from, to) = (account(node, number), account(node, number + 1));
+            let (from, to) =
+                (account(node, "accounts", number), account(node, "accounts", number + 1));
             let request_id = number.to_string();
-            from.transfer(to, number).idempotency_key(request_id.as_str()).await?;
+            if !from.transfer(to, number).idempotency_key(request_id.as_str()).await? {
+                println!("doubled {number}");
+            }
         }
         _ => node.keyed::<Ledger>("ledgers").keep(&format!("kept-{number}")).await?,
     }
@@ -118,25 +142,44 @@ async fn load(node: Node, first: u64) {
     }
 }
 
-async fn start(number: u16, host: &str, store: &str) -> Result<Node, Failure> {
-    let name = |number: u16| format!("n{number}@test");
-    let address = |number: u16| format!("{host}:{}", 4000 + number);
-    let builder = Node::builder(&name(number)).cookie("the cookie of the ledgers");
-    let mut builder = builder.port_mapper(None).listen(address(number));
-    for peer in (0..3).filter(|peer| *peer != number) {
-        builder = builder.keep_connected(name(peer), address(peer));
+async fn repeat(node: &Node, number: u64) {
+    while let Err(error) = submit(node, number).await {
+        eprintln!("{} could not repeat {number}: {error}", node.name());
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    if store.starts_with("postgres:") {
-        let postgres = Postgres::new(store)?;
-        postgres.migrate().await?;
-        builder = builder.store(postgres.clone()).jobs_in(postgres);
-    } else {
-        let file = Path::new(store).join(name(number));
-        builder = builder.tables(TablesConfig::voters((0..3).map(name)).stored_in(file));
+    println!("repeated {number}");
+}
+
+#[cfg(feature = "upgrade")]
+async fn switch(node: &Node) -> Result<(), Failure> {
+    match node.tables().switch_durable_format().await {
+        Ok(count) => println!("switched {count}"),
+        Err(error) if error.to_string().contains("0.1.4") => println!("refused 0"),
+        Err(error) => return Err(error.into()),
     }
-    let node = builder.start().await?;
-    node.ready().await;
-    node.tables().ready().await?;
+    Ok(())
+}
+
+async fn list(node: &Node) {
+    for key in 0..LEDGERS {
+        for number in ledger(node, key).entries().await.unwrap_or_default() {
+            println!("found {number}");
+        }
+        for (kind, word) in [("accounts", "found"), ("archives", "archived")] {
+            let deposits = account(node, kind, key).deposits().await.unwrap_or_default();
+            for (index, deposit) in deposits.iter().enumerate() {
+                if deposit.index != index {
+                    println!("misplaced {}", deposit.number);
+                }
+                println!("{word} {}", deposit.number);
+            }
+        }
+    }
+}
+
+#[tokio::main(worker_threads = 2)]
+async fn main() -> Result<(), Failure> {
+    let node = trio::start().await?;
     Supervisor::one_for_one()
         .child(Queue::new("entries").into_child())
         .child(Reminders::new().deliver(|ledger: Ref<Ledger>, it| ledger.due(it)).into_child())
@@ -145,29 +188,26 @@ async fn start(number: u16, host: &str, store: &str) -> Result<Node, Failure> {
         .child(Worker::of("entries").job(enter).into_child())
         .start(&node)
         .await?;
-    Ok(node)
-}
 
-#[tokio::main(worker_threads = 2)]
-async fn main() -> Result<(), Failure> {
-    let args: Vec<_> = std::env::args().skip(1).collect();
-    let [number, host, store] = &args[..] else { return Err("bad usage".into()) };
-    let node = start(number.parse()?, host, store).await?;
     let mut commands = BufReader::new(tokio::io::stdin()).lines();
     while let Some(command) = commands.next_line().await? {
-        if let Some(first) = command.strip_prefix("load ") {
-            let first: u64 = first.parse()?;
-            for client in 0..CLIENTS {
-                tokio::spawn(load(node.clone(), first + client));
+        let (word, number) = command.split_once(' ').ok_or("a command must have a number")?;
+        let number: u64 = number.parse()?;
+        match word {
+            "load" => {
+                for client in 0..CLIENTS {
+                    tokio::spawn(load(node.clone(), number + client));
+                }
             }
-            continue;
-        }
-        for key in 0..LEDGERS {
-            let entries = ledger(&node, key).entries().await.unwrap_or_default();
-            let deposits = account(&node, key).deposits().await.unwrap_or_default();
-            for number in entries.union(&deposits) {
-                println!("found {number}");
+            #[cfg(feature = "upgrade")]
+            "switch" => switch(&node).await?,
+            "archive" => {
+                let archives = Keyed::<Account>::default().into_child("archives");
+                Supervisor::one_for_one().child(archives).start(&node).await?;
             }
+            "repeat" => repeat(&node, number).await,
+            "list" => list(&node).await,
+            _ => return Err(format!("unknown command `{word}`").into()),
         }
     }
     node.shutdown().await;

@@ -220,7 +220,7 @@ async fn redis_is_refused_for_what_its_settings_cannot_keep() -> Fallible {
     let replica = Redis::new(&format!("redis://{}", replica.address))?;
     assert_names(replica.held_keys(1).await.unwrap_err(), "read-only replica");
 
-    redis::cmd("HSET").arg(("starlings:meta", "format", 2)).exec_async(&mut admin).await?;
+    redis::cmd("HSET").arg(("starlings:meta", "format", 99)).exec_async(&mut admin).await?;
     assert_refused(Redis::new(&url)?.accept_lost_writes(), "too new for this build").await;
     Ok(())
 }

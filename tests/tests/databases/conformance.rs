@@ -8,7 +8,7 @@ use std::time::Duration;
 use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings::store::{StateKey, Store};
-use starlings_conformance::{Fixture, Link, Relay, run};
+use starlings_conformance::{Fixture, Link, Relay, run, run_on_rows};
 use starlings_fixtures::Fallible;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
@@ -90,6 +90,20 @@ async fn redis_conforms() {
     let Some(server) = Process::durable_redis().await else { return };
     let address = server.address;
     Database::check(Server::Redis(server.into()), address).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rows_of_postgres_conform_through_pgbouncer() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let Some(pooler) = Process::pgbouncer(server.address).await else { return Ok(()) };
+    run_on_rows(&Postgres::new(&url(pooler.address))?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rows_of_redis_conform() -> Fallible {
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    run_on_rows(&Redis::new(&format!("redis://{}", server.address))?).await?;
+    run_on_rows(&Redis::new(&format!("redis://{}/1?protocol=resp3", server.address))?).await
 }
 
 /// One voter with a file is the store. Its clients have replicas, as far as there is room for them.

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bad_input;
+mod bank;
 mod carts;
 mod common;
 mod conformance;
@@ -18,7 +19,9 @@ mod kept_keys;
 mod lock_model;
 mod moving;
 mod operating;
+mod processes;
 mod restores;
+mod rows;
 mod servers;
 mod simulated;
 mod tls;

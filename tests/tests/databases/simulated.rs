@@ -50,3 +50,10 @@ fn the_simulated_database_conforms() {
         starlings_conformance::run(&Simulated { world, links: RefCell::default() }).await
     });
 }
+
+#[test]
+fn the_rows_of_the_simulated_database_conform() {
+    World::seeds(1)
+        .allow_nondeterminism()
+        .run(async |world| starlings_conformance::run_on_rows(&world.database()).await);
+}

@@ -1,119 +1,154 @@
 //! A cluster of the previous release with saved state, durable actors, reminders, jobs and kept keys is upgraded node by
-//! node under load.
+//! node under load, and then switched to rows.
 //!
 //! `.ci/upgrade` builds the node of that release, names it in `STARLINGS_PREVIOUS_LEDGER`, and turns on the feature `upgrade`.
 
 use std::collections::BTreeSet;
-use std::process::Stdio;
-use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use starlings::until;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::{Instant, sleep};
 
+use crate::processes::{DEADLINE, Trio, tell};
 use crate::servers::{PostgresServer, url};
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_ledger-node");
-const DEADLINE: Duration = Duration::from_secs(120);
 
 /// Each process submits numbers from a range of this size.
 const RANGE: u64 = 1_000_000;
 
-#[derive(Default)]
-struct Numbers {
-    accepted: BTreeSet<u64>,
-    found: BTreeSet<u64>,
-}
+/// A number's remainder selects one of this many clients.
+const CLIENTS: u64 = 5;
+
+/// The client that makes durable sends.
+const TRANSFERS: u64 = 3;
+
+/// How long a node of the previous release may try to use a store that is switched.
+const RETURN_TIME: Duration = Duration::from_secs(15);
 
 struct Cluster {
-    host: &'static str,
-    store: String,
-    numbers: Arc<Mutex<Numbers>>,
+    trio: Trio,
+    nodes: [Child; 3],
     load_count: u64,
 }
 
 impl Cluster {
-    fn start(&self, number: usize, program: &str) -> Child {
-        let mut command = Command::new(program);
-        command.args([&number.to_string(), self.host, &self.store]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut node = command.spawn().unwrap();
-        let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
-        let numbers = Arc::clone(&self.numbers);
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = lines.next_line().await {
-                let (word, number) = line.split_once(' ').unwrap();
-                let Numbers { accepted, found } = &mut *numbers.lock();
-                if word == "accepted" { accepted } else { found }.insert(number.parse().unwrap());
-            }
-        });
-        node
-    }
-
-    /// Starts the clients of a node, and waits until each of the five has had 50 numbers accepted.
-    async fn load(&mut self, node: &mut Child) {
-        let first = self.load_count * RANGE;
+    /// Starts the clients of a node, and waits for their progress.
+    async fn load(&mut self, number: usize) {
         self.load_count += 1;
-        tell(node, &format!("load {first}\n")).await;
-        let count = |client| {
-            self.numbers.lock().accepted.range(first..).filter(|it| *it % 5 == client).count()
+        tell(&mut self.nodes[number], "load", self.load_count * RANGE).await;
+        self.progress().await;
+    }
+
+    /// Waits until each client of the latest load has had 50 more numbers accepted.
+    async fn progress(&self) {
+        let before = self.trio.printed("accepted");
+        let has_progressed = async || {
+            let since = &self.trio.printed("accepted") - &before;
+            let own = since.range(self.load_count * RANGE..);
+            let count = |client| own.clone().filter(|number| *number % CLIENTS == client).count();
+            (0..CLIENTS).all(|client| count(client) >= 50)
         };
-        until(DEADLINE, async || (0..5).all(|client| count(client) >= 50)).await.unwrap();
+        until(DEADLINE, has_progressed).await.unwrap();
     }
-}
 
-async fn tell(node: &mut Child, line: &str) {
-    node.stdin.as_mut().unwrap().write_all(line.as_bytes()).await.unwrap();
-}
-
-/// The second node is killed, and the others shut down. At the end all nodes restart, so that only stored data counts.
-async fn upgrade(host: &'static str, store: String) {
-    let previous = std::env::var("STARLINGS_PREVIOUS_LEDGER").unwrap();
-    let mut cluster = Cluster { host, store, numbers: Arc::default(), load_count: 0 };
-    let mut nodes = [0, 1, 2].map(|number| cluster.start(number, &previous));
-    for node in &mut nodes {
-        cluster.load(node).await;
-    }
-    for (number, node) in nodes.iter_mut().enumerate() {
+    /// The second node is killed, and the others shut down.
+    async fn replace(&mut self, number: usize, program: &str) {
+        let node = &mut self.nodes[number];
         if number == 1 {
             node.kill().await.unwrap();
         } else {
             // This closes the node's input first.
             assert!(node.wait().await.unwrap().success());
         }
-        *node = cluster.start(number, CURRENT);
-        cluster.load(node).await;
-    }
-    for node in &mut nodes {
-        node.kill().await.unwrap();
+        *node = self.trio.start(number, program);
     }
 
-    cluster.numbers.lock().found.clear();
-    let mut nodes = [0, 1, 2].map(|number| cluster.start(number, CURRENT));
-    let missing = || {
-        let numbers = cluster.numbers.lock();
-        numbers.accepted.difference(&numbers.found).copied().collect::<Vec<_>>()
-    };
-    let deadline = Instant::now() + DEADLINE;
-    while !missing().is_empty() {
-        assert!(Instant::now() < deadline, "lost: {:?}", missing());
-        tell(&mut nodes[0], "list\n").await;
-        sleep(Duration::from_secs(1)).await;
+    /// Returns the number that the node prints after the expected word.
+    async fn switch(&mut self, expected: &str) -> u64 {
+        tell(&mut self.nodes[0], "switch", 0).await;
+        let outcome = until(DEADLINE, async || !self.trio.printed(expected).is_empty()).await;
+        assert!(outcome.is_ok(), "the node has not printed `{expected}`");
+        self.trio.printed(expected).pop_first().unwrap()
     }
-    println!("all {} accepted numbers were found", cluster.numbers.lock().accepted.len());
+
+    /// Waits until the nodes have printed each of the numbers after this word.
+    async fn expect(&mut self, word: &str, numbers: &BTreeSet<u64>) {
+        let missing = || numbers - &self.trio.printed(word);
+        let deadline = Instant::now() + DEADLINE;
+        while !missing().is_empty() {
+            assert!(Instant::now() < deadline, "not {word}: {:?}", missing());
+            tell(&mut self.nodes[0], "list", 0).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Restarts all nodes, so that only stored data counts, and repeats each transfer with its request ID.
+    async fn audit(&mut self) {
+        for node in &mut self.nodes {
+            node.kill().await.unwrap();
+        }
+        self.trio.forget("found");
+        self.nodes = [0, 1, 2].map(|number| self.trio.start(number, CURRENT));
+
+        let accepted = self.trio.printed("accepted");
+        let mut transfers = accepted.clone();
+        transfers.retain(|number| number % CLIENTS == TRANSFERS);
+        for node in &mut self.nodes {
+            tell(node, "archive", 0).await;
+        }
+        self.expect("found", &accepted).await;
+        self.expect("archived", &transfers).await;
+
+        for &number in &transfers {
+            tell(&mut self.nodes[1], "repeat", number).await;
+        }
+        self.expect("repeated", &transfers).await;
+        for fault in ["doubled", "misplaced"] {
+            assert_eq!(self.trio.printed(fault), BTreeSet::new(), "{fault}");
+        }
+        println!("found all {} numbers, with {} transfers", accepted.len(), transfers.len());
+    }
+}
+
+async fn upgrade(store: String) {
+    let previous = std::env::var("STARLINGS_PREVIOUS_LEDGER").unwrap();
+    let trio = Trio::new(store);
+    let nodes = [0, 1, 2].map(|number| trio.start(number, &previous));
+    let mut cluster = Cluster { trio, nodes, load_count: 0 };
+    for number in 0..3 {
+        cluster.load(number).await;
+    }
+
+    // The switch is refused beside old nodes, so the first node can still be rolled back.
+    cluster.replace(0, CURRENT).await;
+    cluster.load(0).await;
+    cluster.switch("refused").await;
+    cluster.replace(0, &previous).await;
+    cluster.load(0).await;
+
+    for number in 0..3 {
+        cluster.replace(number, CURRENT).await;
+        cluster.load(number).await;
+    }
+    println!("the switch has moved {} outboxes", cluster.switch("switched").await);
+    cluster.progress().await;
+
+    // Whether an old node that returns exits or stays, it must do no damage.
+    cluster.replace(1, &previous).await;
+    let _ = until(RETURN_TIME, async || cluster.nodes[1].try_wait().unwrap().is_some()).await;
+    cluster.audit().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_on_files_loses_nothing() {
     let folder = tempfile::tempdir().unwrap();
-    upgrade("127.0.14.1", folder.path().display().to_string()).await;
+    upgrade(folder.path().display().to_string()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_on_postgres_loses_nothing() {
     let server = PostgresServer::start_empty().await.unwrap();
-    upgrade("127.0.14.2", url(server.address)).await;
+    upgrade(url(server.address)).await;
 }

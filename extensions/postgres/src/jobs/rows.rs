@@ -62,6 +62,17 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
     json.to_string()
 }
 
+/// The change that cancels all reminders of an actor.
+pub(super) fn reminders_cancellation(queue: &str, kind: &str, key: &str) -> String {
+    let unnamed = Key::Reminder { kind: kind.to_owned(), key: key.to_owned(), name: String::new() };
+    // The last byte is the length of the name, as a varint. No name is long enough for that to begin with four bytes of 255.
+    let mut prefix = unnamed.encode();
+    prefix.pop();
+    let from = HEXLOWER.encode(&prefix);
+    let to = format!("{from}ffffffff");
+    json!({ "change": "cancel range", "queue": queue, "from": from, "to": to }).to_string()
+}
+
 /// The new status of a job whose attempt has ended, for `starlings.write_step`. A job without a status is deleted.
 pub(super) fn outcome_of(id: JobId, revision: i64, status: Option<&Status>) -> Value {
     let Some(status) = status else { return json!({ "id": id.to_string(), "revision": revision }) };
