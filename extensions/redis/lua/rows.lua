@@ -22,16 +22,26 @@ end
 
 -- Redis rolls nothing back, so this must precede all writes. Returns the position, or nil if a row to take is missing.
 local function prepare_rows(first)
-  local adds_rows = false
+  local appends, growth = false, 0
   for index = first, #ARGV, 3 do
     local action, key = ARGV[index], ARGV[index + 1]
-    if action == 'take' and redis.call('HEXISTS', ROWS, key) == 0 then
-      return nil
+    if action == 'take' then
+      if redis.call('HEXISTS', ROWS, key) == 0 then
+        return nil
+      end
+      growth = growth - 1
+    elseif action == 'put' then
+      growth = growth + 1 - redis.call('HEXISTS', ROWS, key)
+    elseif action == 'append' then
+      appends = true
     end
-    adds_rows = adds_rows or action == 'append' or (action == 'put' and redis.call('HEXISTS', ROWS, key) == 0)
   end
-  -- As the script's first write, this also lets a server that is out of memory refuse new rows.
-  return adds_rows and redis.call('HINCRBY', META, 'position', 1) or 0
+  -- As the script's first write, this also lets a server that is out of memory refuse further rows. Such a server must still
+  -- exchange one row for another, or request IDs would never expire.
+  if appends or growth > 0 then
+    return redis.call('HINCRBY', META, 'position', 1)
+  end
+  return 0
 end
 
 local function apply_rows(first, position)

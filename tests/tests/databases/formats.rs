@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings::store::{DurableFormat, Store as _};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
@@ -10,6 +11,7 @@ use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{node_with, node_with_jobs, serve_reminders, serve_tallies, stored, tally};
+use crate::durable_actors::{begin_payment, complete_payment};
 use crate::servers::{PostgresServer, Process};
 
 /// The rows of `schema-1.sql` are from a node with the count 7 for the key `a\0b`, a reminder that adds 5 to it, and a paused queue
@@ -41,6 +43,24 @@ async fn a_database_of_schema_5_opens() -> Fallible {
     .await
 }
 
+/// `schema-6.sql` and `format-2.rdb` have what `begin_payment` has stored.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_schema_6_opens() -> Fallible {
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    let script = Postgres::MIGRATIONS[..6].concat() + include_str!("schema-6.sql");
+    server.client().await.batch_execute(&script).await?;
+    server.store().migrate().await?;
+    complete_payment(server.store()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn durable_actors_work_on_schema_5_without_a_migration() -> Fallible {
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    server.client().await.batch_execute(&Postgres::MIGRATIONS[..5].concat()).await?;
+    begin_payment(server.store()).await?;
+    complete_payment(server.store()).await
+}
+
 /// `additions` fills the columns that the rows of `schema-1.sql` lack.
 async fn open_schema(version: usize, additions: &str, migrates: bool) -> Fallible {
     let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
@@ -50,6 +70,7 @@ async fn open_schema(version: usize, additions: &str, migrates: bool) -> Fallibl
     if migrates {
         server.store().migrate().await?;
     }
+    assert_eq!(server.store().durable_format().await?, DurableFormat::Embedded);
     let node = node_with_jobs("new@test", &server.store()).await;
     assert_eq!(stored(&node, "a\0b").await, Some(7));
     serve_reminders(&node).await;
@@ -78,5 +99,16 @@ async fn a_redis_of_format_1_opens() -> Fallible {
     );
     serve_tallies(&node).await;
     assert_eq!(tally(&node, "a\0b").add(1).timeout(Duration::from_secs(30)).await??, 8);
+    assert_eq!(node.tables().durable_format().await?, DurableFormat::Embedded);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redis_of_format_2_opens() -> Fallible {
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("dump.rdb"), include_bytes!("format-2.rdb"))?;
+    let Some(server) = Process::redis(&format!("--dir {}", folder.path().display())).await else {
+        return Ok(());
+    };
+    complete_payment(Redis::new(&format!("redis://{}", server.address))?.accept_lost_writes()).await
 }

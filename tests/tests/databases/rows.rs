@@ -122,18 +122,18 @@ async fn redis_keeps_format_1_until_the_switch_and_format_2_across_a_restart() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_redis_refuses_new_rows_but_lets_old_ones_go() -> Fallible {
+async fn a_full_redis_refuses_further_rows_but_exchanges_one_for_another() -> Fallible {
     let Some(server) = Process::durable_redis().await else { return Ok(()) };
     let store = Redis::new(&format!("redis://{}", server.address))?;
     let put = |key| change(key, RowAction::Put("value".into()));
     store.raise_durable_format(Rows).await?;
     store.take_over(&key(), None, 1).await?;
-    store.change_rows(&[put("clock"), put("old")]).await?;
+    store.change_rows(&[put("old")]).await?;
     let mut admin = admin_of(&server).await;
     redis::cmd("CONFIG").arg(("SET", "maxmemory", 1)).exec_async(&mut admin).await?;
 
     let mut write = StateWrite::new(key(), 1, 1, StateChange::Keep);
-    write.rows = vec![change("old", RowAction::Take), put("new")];
+    write.rows = vec![change("old", RowAction::Take), put("new"), put("further")];
     assert!(matches!(store.write(&write).await, Err(DatabaseError::Unavailable(_))));
-    Ok(store.change_rows(&[put("clock"), change("old", RowAction::Take)]).await?)
+    Ok(store.change_rows(&[put("new"), change("old", RowAction::Take)]).await?)
 }
