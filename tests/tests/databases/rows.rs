@@ -1,5 +1,6 @@
 //! The rows of durable actors in Postgres and Redis, and the switch to them.
 
+use starlings::prelude::*;
 use starlings::store::DurableFormat::{Embedded, Rows, Undecided};
 use starlings::store::{
     DatabaseError, RowAction, RowChange, RowTable, StateChange, StateKey, StateWrite, Store,

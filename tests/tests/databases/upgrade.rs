@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use starlings::until;
 use tokio::process::Child;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::processes::{DEADLINE, Trio, tell};
 use crate::servers::{PostgresServer, url};
@@ -137,7 +137,8 @@ async fn upgrade(store: String) {
 
     // Whether an old node that returns exits or stays, it must do no damage.
     cluster.replace(1, &previous).await;
-    let _ = until(RETURN_TIME, async || cluster.nodes[1].try_wait().unwrap().is_some()).await;
+    let _open_input = cluster.nodes[1].stdin.take();
+    let _ = timeout(RETURN_TIME, cluster.nodes[1].wait()).await;
     cluster.audit().await;
 }
 
