@@ -69,6 +69,8 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
     }
     #[cfg(all(feature = "tables", feature = "net"))]
     children.extend(network.is_some().then(starlings_tables::custody_child));
+    #[cfg(all(feature = "tables", feature = "net"))]
+    children.extend(network.is_some().then(starlings_tables::durable::Control::child));
     #[cfg(feature = "net")]
     {
         net::add_reports(node);

@@ -6,6 +6,7 @@ mod attached_placed;
 pub(crate) mod caches;
 mod control;
 mod diagnostics;
+mod durable;
 mod groups;
 mod inspect;
 mod jobs;

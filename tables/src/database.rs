@@ -78,6 +78,7 @@ pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
         Arc::new(KeptInDatabase { node: node.clone(), database, takes_states: Arc::default() })
     });
     reports::add(node);
+    crate::durable::report::add(node);
     session::child()
 }
 

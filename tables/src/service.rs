@@ -173,6 +173,7 @@ impl Tables {
         let tables = self.clone();
         Driver::child("tables", move |node| {
             crate::voters::add_reports(node);
+            crate::durable::report::add(node);
             Arc::clone(tables.driver())
         })
     }

@@ -20,7 +20,7 @@ const FAILURES_MAX: u32 = u32::MAX;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Auction(Option<Lot>);
 
-#[actor(name = "auction.auction", durable = true)]
+#[actor(name = "auction.auction", durable = Strict)]
 impl Auction {
     #[call]
     fn open(

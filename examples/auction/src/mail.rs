@@ -47,7 +47,7 @@ async fn send(node: &Node, job: JobId, win: Win) -> Result<(), Error> {
 #[derive(Default, Serialize, Deserialize)]
 pub struct MailLog(Vec<Mail>);
 
-#[actor(name = "auction.mail_log", durable = true)]
+#[actor(name = "auction.mail_log", durable = Strict)]
 impl MailLog {
     /// Looks for the key in the state, because a job may be retried long after an actor has forgotten a request ID.
     #[call]

@@ -22,7 +22,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 #[derive(Default, Serialize, Deserialize)]
 pub struct Pairing(Option<u64>);
 
-#[actor(name = "auction.pairing", durable = true)]
+#[actor(name = "auction.pairing", durable = Strict)]
 impl Pairing {
     #[call]
     fn save_if_absent(&mut self, id: u64) {

@@ -45,6 +45,11 @@ const BUILT_IN: &[&str] = &[
     "reform",
     "voters set",
     "forget",
+    "durable list",
+    "durable retry",
+    "durable discard",
+    "durable switch",
+    "durable is-switched",
     "job retry",
     "job cancel",
     "queue pause",
@@ -92,6 +97,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         }
         // Programs may have had commands of these names before the shell did.
         "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+        | "durable list" | "durable retry" | "durable discard" | "durable switch" | "durable is-switched"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "placed" => super::attached_placed::placed(session, there, words).await,

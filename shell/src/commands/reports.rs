@@ -46,6 +46,11 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
 
 /// Adds the likely cause to the error for a missing report that belongs to an optional part of a node.
 pub(super) fn explain(error: ReportError, target: &NodeId, name: &str) -> Failure {
+    if name == "durable_messages" && matches!(error, ReportError::NoReport { .. }) {
+        let why = format!("{target} has no store, or runs an earlier release: name another node");
+        return Failure::new("NoReport", why);
+    }
+
     let feature = if let ReportError::NoReport { known } = &error {
         missing_feature(name, known)
     } else {

@@ -2,7 +2,7 @@
 
 use super::Run;
 use super::{
-    Command, actors, caches, control, diagnostics, groups, inspect, jobs, methods, names, nodes,
+    Command, actors, caches, control, diagnostics, durable, groups, inspect, jobs, methods, names, nodes,
     placed, reports, spawning, tables,
 };
 
@@ -120,6 +120,13 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::set_voters: "voters set" "NODE…" "makes exactly these running nodes the voters, and waits until they vote; commas may separate the names";
     later tables::backup: "backup" "PATH" "writes a consistent backup of all tables to a file on the shell's machine; see `starlings verify` and `starlings restore`";
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
+
+    ["Durable actors"]
+    later durable::list: "durable list" "[NODE] [sort COLUMN] [filter TEXT] [limit N]" "lists the first stored message from each sender to each receiver; counts and sorts the first 1000 matches, or N; try `filter failing`";
+    later durable::retry: "durable retry" "ID [NODE]" "makes a listed message due at once; returns false if it is gone; NODE is any node that has the store";
+    later durable::discard: "durable discard" "ID [NODE]" "deletes a listed message, without undoing its sender's changes; returns false if it is gone";
+    later durable::switch: "durable switch" "[NODE]" "converts a store of release 0.1.4, so that messages and request IDs are rows; that release can never use the store again";
+    later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and request IDs as rows";
 
     ["Jobs"]
     later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report jobs filter state=dead` lists the ids";

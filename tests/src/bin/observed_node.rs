@@ -73,6 +73,22 @@ impl Cart {
     }
 }
 
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Till;
+
+#[actor(name = "shop.till", durable = Strict)]
+impl Till {
+    #[call]
+    fn pay(&self, to: Ref<Self>, error: String, cx: &mut Cx<Self>) {
+        cx.send(&to).book(error);
+    }
+
+    #[cast]
+    fn book(&self, error: String) -> Result<(), String> {
+        Err(error)
+    }
+}
+
 /// Fails with this text in its first attempt.
 #[remote(name = "shop.mail")]
 fn mail(job: Job, error: String) -> Result<(), String> {
@@ -159,6 +175,14 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             queue.child(Worker::of("mail").job(mail).into_child()).start(&node).await?;
             node.queue("mail").add(mail, (*error).to_owned()).max_failures(1).await?;
             node.queue("mail").add(mail, String::new()).after(Duration::from_secs(3600)).await?;
+        }
+        ["poison", error] => {
+            let tills = Keyed::<Till>::default().into_child("tills");
+            Supervisor::one_for_one().child(tills).start(&node).await?;
+            let sender = node.keyed::<Till>("tills").get("ann");
+            for kind in ["tills", "absent"] {
+                sender.pay(node.keyed(kind).get("bob"), (*error).to_owned()).await?;
+            }
         }
         ["cut", peer] => return Ok(node.disconnect(&peer.parse()?)),
         ["panic"] => panic!("a panic requested by the test"),

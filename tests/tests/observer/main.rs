@@ -14,6 +14,7 @@ mod causes;
 #[expect(dead_code, reason = "the logic tests use the rest")]
 #[path = "../../logic/tests/logic/diagnosed.rs"]
 mod diagnosed;
+mod durable;
 mod guards;
 mod http;
 mod jobs;

@@ -17,12 +17,13 @@ use crate::shop::{Shop, shell};
 use crate::until;
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
-const TABS: [(&str, &str); 12] = [
+const TABS: [(&str, &str); 13] = [
     ("Actors", "#actors"),
     ("Supervision", "#tree"),
     ("Names", "#names"),
     ("Memory", "#memory"),
     ("Keyed", "#keys"),
+    ("Durable", "#messages"),
     ("Tables", "#members"),
     ("Problems", "#losses"),
     ("Sessions", "#sessions"),

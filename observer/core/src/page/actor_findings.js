@@ -112,12 +112,15 @@ function failing({ events }) {
   });
 }
 
-/** The findings for one topic of the report `problems`. They know no kinds, so a new kind needs no change here. */
+/** The kinds of problems about which another tab says more than the list of problems. */
+const PLACES = new Map([['Undelivered', { view: 'durable' }], ['BacklogFull', { view: 'durable', sort: 'waiting' }]]);
+
+/** The findings for one topic of the report `problems`. A new kind needs no change here. */
 const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(problems.filter(row => row.topic === topic), row => `${topic} ${row.kind} ${row.about}`)].map(([id, all]) => {
   const latest = all.sort(descending('lastAt'))[0], isActive = all.some(row => row.is_active), isDismissed = !isActive && latest.lastAt < dismissals.get(id);
   const isNews = isActive || (!isDismissed && now() - latest.lastAt < NEWS_FOR), nodes = nodesOf(isActive ? all.filter(row => row.is_active) : all);
   return {
-    level: !isNews ? 'soft' : isActive && topic === 'errors' ? 'bad' : 'warn', state, nodes, at: latest.lastAt, place: { view: 'losses', q: latest.kind },
+    level: !isNews ? 'soft' : isActive && topic === 'errors' ? 'bad' : 'warn', state, nodes, at: latest.lastAt, place: PLACES.get(latest.kind) ?? { view: 'losses', q: latest.kind },
     title: titleOf({ ...latest, count: sum(all, 'count') }, some(topic === 'errors' ? nodes : nodesOf(all))), action: !isActive && (isNews || isDismissed) && dismissLink([id], isDismissed),
     detail: `${sentence(latest.description)}Last at ${clock(latest.lastAt, now())}${latest.why ? `: ${latest.why}` : ''}.`,
   };

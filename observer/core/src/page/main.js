@@ -1,6 +1,6 @@
 // The place in the address, the token, polling, and the saved file.
 
-const VIEWS = new Map(Object.entries({ cluster, actors, keyed, supervision, names, tables, jobs, memory, losses, sessions, events, more }));
+const VIEWS = new Map(Object.entries({ cluster, actors, keyed, durable, supervision, names, tables, jobs, memory, losses, sessions, events, more }));
 
 const POLL_MS = 2000;
 /** Nodes that are offered side by side; more are a list. */
@@ -97,7 +97,7 @@ async function save(event) {
 
 document.getElementById('search').addEventListener('submit', event => {
   event.preventDefault();
-  const place = readPlace(), filters = ['actors', 'keyed', 'names', 'jobs', 'losses', 'sessions', 'events', 'more'].includes(place.view);
+  const place = readPlace(), filters = ['actors', 'keyed', 'durable', 'names', 'jobs', 'losses', 'sessions', 'events', 'more'].includes(place.view);
   location.hash = href({ ...filters ? place : { view: 'names' }, q: search.value.trim() });
 });
 main.addEventListener('click', event => {

@@ -1,4 +1,4 @@
-// The tabs about keyed actors, tables and jobs. Only the nodes that use these have their reports.
+// The tabs about keyed and durable actors, tables and jobs. Only the nodes that use these have their reports.
 
 const counter = (key, title, more) => ({ key, title, as: 'count', ...more });
 
@@ -16,6 +16,26 @@ const keyed = {
     return [card('kinds', 'Keyed actor types', 'counted since each node declared the type', listingOfSome([KIND, NODE, ...figures], kinds, rows, 'No node hosts keyed actors.')),
       card('keys', 'Keys and singletons', 'the busiest first; click a column heading to sort', listing([KEY, PID, ...DOING, ...[...MAILBOX.slice(0, 4), counter('handled', 'Handled')].map(sortedBy(place, 'rate'))],
         keys, keys.rows, 'No keyed actor or singleton matches.'))];
+  },
+};
+
+const durable = {
+  title: 'Durable',
+  queries: ({ node, q, sort = 'age' }) => ({ messages: { name: 'durable_messages', node, filter: q, sort, limit: 100 } }),
+  draw({ messages }, place) {
+    // Every node with the store reports the same rows.
+    const rows = [...groupBy(messages.rows, row => row.id).values()].map(([row]) => row);
+    const actor = (key, title) => ({ key, title, long: true, show: row => link({ ...place, q: row[key] }, row[key]) });
+    const figures = [{ key: 'age', title: 'Age', as: 'span' }, counter('attempts', 'Attempts', { warn: 1 }), counter('waiting', 'Waiting', { hint: 'This message and the later ones from its sender to its receiver' })];
+    const columns = [{ key: 'id', title: 'Id', show: row => el('code', null, row.id) }, actor('sender', 'Sender'), actor('receiver', 'Receiver'), { key: 'method', title: 'Method' },
+      { key: 'state', title: 'State', show: row => [mark(row.error ? 'warn' : 'good'), row.state] }, ...figures.map(sortedBy(place, 'age')), { key: 'error', title: 'Last error', long: true }];
+    const failures = [...groupBy(messages.heads.filter(head => head.error), head => head.error)];
+    const answered = { ...messages, heads: messages.heads.filter(head => !head.error), total: messages.rows.length };
+    const empty = !messages.heads.some(head => head.isKnown) ? 'No node lists stored messages.' : place.q ? 'No message matches.' : 'No message is waiting.';
+    return [card('messages', 'Durable messages', ['the first from each sender to each receiver; show only ', link({ ...place, q: 'failing' }, 'failing ones')], listingOfSome(columns, answered, rows, empty),
+      failures.map(([error, heads]) => el('p', { class: 'warn' }, mark('warn'), `${some(heads.map(head => head.node))}: ${error}`)),
+      messages.heads.some(head => head.isCut) && note('There are more, and only the first 1,000 are sorted. Search to see the others.'),
+      rows.length > 0 && note('In the shell, use `durable retry ID` or `durable discard ID`.'))];
   },
 };
 

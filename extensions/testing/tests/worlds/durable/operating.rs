@@ -1,0 +1,74 @@
+//! The report and the controls on which the shell's `durable` commands are built.
+
+use starlings::tables::durable::Control;
+use starlings::inspection::{Query, Report};
+
+use super::*;
+
+async fn list(node: &Node, filter: &str) -> Fallible<Report> {
+    Ok(node.report(node.name(), Query::new("durable_messages").filter(filter)).await?)
+}
+
+fn first(report: &Report, column: &str) -> String {
+    report.cell(0, column).unwrap().to_string()
+}
+
+async fn run(node: &Node, control: Control) -> Fallible<bool> {
+    Ok(control.run_on(node, node.name(), secs(60)).await??)
+}
+
+#[test]
+fn a_listed_message_is_retried_by_its_id() {
+    on_one(bank, async |_, node| {
+        outside(&node).has_bug.store(true, SeqCst);
+        account(&node, "k").tell(treasury(&node), 13, 2).await?;
+        sleep(secs(30)).await;
+        let listed = list(&node, "failing").await?;
+        let cells = ["sender", "receiver", "method", "waiting"].map(|column| first(&listed, column));
+        assert_eq!(cells, ["accounts/k", "treasury", "note", "2"]);
+        assert!(first(&listed, "error").contains("an unlucky number"));
+
+        outside(&node).has_bug.store(false, SeqCst);
+        assert!(run(&node, Control::Retry(first(&listed, "id"))).await?);
+        sleep(secs(6)).await;
+        assert_eq!(treasury(&node).notes().await?, [13, 14]);
+        assert_eq!(list(&node, "").await?.total, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
+    on_one(bank, async |_, node| {
+        let to = node.keyed::<Account>("late").get("k");
+        account(&node, "k").tell(to.clone(), 1, 2).await?;
+        let listed = list(&node, "late/").await?;
+        assert_eq!(first(&listed, "state"), "waiting");
+
+        let discard = Control::Discard(first(&listed, "id"));
+        assert!(run(&node, discard.clone()).await?);
+        assert!(!run(&node, discard).await?);
+
+        let late = Keyed::<Account>::by(|_| 0).into_child("late");
+        Supervisor::one_for_one().child(late).start(&node).await?;
+        sleep(secs(12)).await;
+        assert_eq!(to.notes().await?, [2]);
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "second tier"]
+fn a_filter_or_a_higher_limit_finds_the_messages_beyond_the_first_thousand() {
+    on_one(bank, async |_, node| {
+        for key in 1000..2100 {
+            account(&node, "k").tell(node.keyed("absent").get(key.to_string()), 1, 1).await?;
+        }
+
+        assert_eq!(list(&node, "").await?.total, 1000);
+        assert_eq!(list(&node, "absent/2099").await?.total, 1);
+        let all = node.report(node.name(), Query::new("durable_messages").limit(2000)).await?;
+        assert_eq!(all.rows.len(), 1100);
+        Ok(())
+    });
+}

@@ -1,0 +1,62 @@
+//! The stored messages of durable actors in the shell and on the page.
+
+use serde_json::{Value, json};
+
+use crate::browser::Browser;
+use crate::shop::Shop;
+use crate::until;
+
+const ERROR: &str = "closed <img src=x>";
+
+/// Starts a shop with a failing message and one whose receiver no node hosts, and returns it with the id of the first.
+fn shop_with_messages() -> (Shop, String) {
+    let shop = Shop::with_tables("shop@a");
+    shop.ok(&format!("make poison {}", json!(ERROR)));
+    let listed = until(|| shop.ok("durable list filter closed"), |report| report["total"] == 1);
+    (shop, first_id(&listed))
+}
+
+fn first_id(report: &Value) -> String {
+    report["rows"][0]["id"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn the_shell_retries_and_discards_messages_even_without_a_host() {
+    let (shop, failing) = shop_with_messages();
+    let unhosted = first_id(&shop.ok("durable list filter absent/bob"));
+    assert_eq!(shop.ok("durable list sort age limit 1")["total"], 2);
+
+    for id in [failing, unhosted] {
+        assert_eq!(shop.ok(&format!("durable retry {id}")), true);
+        assert_eq!(shop.ok(&format!("durable discard {id} shop@a")), true);
+        assert_eq!(shop.ok(&format!("durable discard {id}")), false);
+    }
+    assert_eq!(shop.ok("durable list")["total"], 0);
+    assert!(shop.refused("durable retry 7").contains("16 hexadecimal digits"));
+}
+
+#[test]
+fn the_shell_switches_a_store_only_through_a_node_that_has_one() {
+    let without_store = Shop::start("shop@b", None);
+    for command in ["durable list", "durable switch"] {
+        assert!(without_store.refused(command).contains("shop@b has no store"));
+    }
+
+    let shop = Shop::with_tables("shop@a");
+    assert_eq!(shop.ok("durable switch"), true);
+    assert_eq!(shop.ok("durable is-switched"), true);
+}
+
+#[test]
+fn the_page_shows_a_failing_message_until_the_shell_discards_it() {
+    let (shop, id) = shop_with_messages();
+    let Some(page) = Browser::open(&shop.url) else { return };
+    page.click("Undelivered on shop@a");
+    page.shows("#messages tbody", &[&id, "tills/ann", "tills/bob", "book", ERROR, "absent/bob"]);
+    page.picture("durable");
+
+    page.click("tills/bob");
+    assert_eq!(shop.ok(&format!("durable discard {id}")), true);
+    page.shows("#messages", &["No message matches."]);
+    assert_eq!(page.errors(), json!([]));
+}
