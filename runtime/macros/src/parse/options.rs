@@ -22,9 +22,13 @@ pub(crate) struct Options {
     pub(crate) evolves: bool,
     /// Whether the state is loaded and stored for the actor.
     pub(crate) is_durable: bool,
+    /// Whether the value of `durable` is `Strict`.
+    pub(crate) is_strict: bool,
     /// The other actor types to which a durable actor sends.
     pub(crate) sends_to: Vec<Type>,
     pub(crate) idempotency_secs: Option<LitInt>,
+    /// The paths of the stored fields that a durable actor does not keep.
+    pub(crate) removed_fields: Vec<LitStr>,
 }
 
 impl Options {
@@ -35,6 +39,17 @@ impl Options {
             *last = parse_quote!(tables);
         }
         parse_quote!(#path::durable)
+    }
+
+    fn parse_durable(&mut self, input: ParseStream<'_>) -> Result<()> {
+        let refusal = input.error("`durable` must be Strict, true or false");
+        self.is_strict = !input.peek(LitBool);
+        if self.is_strict && !input.parse::<Ident>().is_ok_and(|value| value == "Strict") {
+            return Err(refusal);
+        }
+
+        self.is_durable = self.is_strict || input.parse::<LitBool>()?.value;
+        Ok(())
     }
 }
 
@@ -52,12 +67,15 @@ impl Parse for Options {
             spawnable: true,
             evolves: false,
             is_durable: false,
+            is_strict: false,
             sends_to: Vec::new(),
             idempotency_secs: None,
+            removed_fields: Vec::new(),
         };
         while !input.is_empty() {
-            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = true, \
-                        sends_to(Type), idempotency_secs = N, capacity = N, overflow = Policy, \
+            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = Strict, \
+                        sends_to(Type), idempotency_secs = N, removed_fields(\"…\"), \
+                        capacity = N, overflow = Policy, \
                         thread = true, spawnable = false and crate = path";
             if input.peek(Token![crate]) {
                 input.parse::<Token![crate]>()?;
@@ -68,6 +86,8 @@ impl Parse for Options {
                 let types;
                 syn::parenthesized!(types in input);
                 options.sends_to.extend(types.parse_terminated(Type::parse, Token![,])?);
+            } else if input.fork().parse::<Ident>().is_ok_and(|name| name == "removed_fields") {
+                options.removed_fields.extend(removed_fields(input)?);
             } else {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
                 input.parse::<Token![=]>().map_err(|_| Error::new(option.span(), help))?;
@@ -80,7 +100,7 @@ impl Parse for Options {
                     "built_in" => options.built_in = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
                     "evolve" => options.evolves = input.parse::<LitBool>()?.value,
-                    "durable" => options.is_durable = input.parse::<LitBool>()?.value,
+                    "durable" => options.parse_durable(input)?,
                     "idempotency_secs" => options.idempotency_secs = Some(input.parse()?),
                     _ => return Err(Error::new(option.span(), help)),
                 }
@@ -91,6 +111,14 @@ impl Parse for Options {
         }
         Ok(options)
     }
+}
+
+/// Parses the option `removed_fields("a", "b.c")`.
+fn removed_fields(input: ParseStream<'_>) -> Result<Vec<LitStr>> {
+    input.parse::<Ident>()?;
+    let paths;
+    syn::parenthesized!(paths in input);
+    Ok(paths.parse_terminated(<LitStr as Parse>::parse, Token![,])?.into_iter().collect())
 }
 
 /// Parses the value of the option `name`. `of` describes the named item in an error message.

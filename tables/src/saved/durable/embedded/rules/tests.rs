@@ -1,8 +1,9 @@
+use bytes::Bytes;
 use starlings_runtime::service::splitmix64;
 
-use super::super::record::{join, split};
-use super::super::wire::encode;
 use super::*;
+use crate::saved::durable::record::{join, split};
+use crate::saved::durable::wire::encode;
 
 fn send(number: u8) -> (Address, Message) {
     let to = Address { actor: "a".into(), namespace: Namespace::Kind("k".into()), key: "r".into() };
@@ -153,7 +154,11 @@ impl Model {
                 ledger.release(line, if self.flaw == Flaw::NoFloor { 0 } else { stamp });
                 Response::Done
             }
-            Request::Call { .. } | Request::Wake { .. } | Request::Repair { .. } => unreachable!(),
+            Request::Call { .. }
+            | Request::Wake { .. }
+            | Request::Repair { .. }
+            | Request::Watch(_)
+            | Request::Remind { .. } => unreachable!(),
         };
         (self.receiver.commit(instance) || self.flaw == Flaw::AnswerBeforeCommit)
             .then_some(response)
