@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
 
-/// How long the shell waits for a control. A switch converts every record of the store, and the others fail by themselves
+/// How long the shell waits for a control. A switch converts every outbox in the store, and the others fail by themselves
 /// within seconds if the store is down.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
@@ -60,7 +60,9 @@ async fn control(session: &Session, control: Control, mut words: Words<'_>) -> O
         )),
         Err(error) => Err(Failure::new(
             error.kind(),
-            format!("the command may have taken effect on {target}, and is safe to repeat: {error}"),
+            format!(
+                "the command may have taken effect on {target}, and is safe to repeat: {error}"
+            ),
         )),
     }
 }

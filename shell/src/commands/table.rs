@@ -2,8 +2,8 @@
 
 use super::Run;
 use super::{
-    Command, actors, caches, control, diagnostics, durable, groups, inspect, jobs, methods, names, nodes,
-    placed, reports, spawning, tables,
+    Command, actors, caches, control, diagnostics, durable, groups, inspect, jobs, methods, names,
+    nodes, placed, reports, spawning, tables,
 };
 
 macro_rules! commands {
@@ -123,7 +123,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
 
     ["Durable actors"]
     later durable::list: "durable list" "[NODE] [sort COLUMN] [filter TEXT] [limit N]" "lists the first stored message from each sender to each receiver; counts and sorts the first 1000 matches, or N; try `filter failing`";
-    later durable::retry: "durable retry" "ID [NODE]" "makes a listed message due at once; returns false if it is gone; NODE is any node that has the store";
+    later durable::retry: "durable retry" "ID [NODE]" "has a listed message attempted again within 5 s; returns false if it is gone; NODE is any node that has the store";
     later durable::discard: "durable discard" "ID [NODE]" "deletes a listed message, without undoing its sender's changes; returns false if it is gone";
     later durable::switch: "durable switch" "[NODE]" "converts a store of release 0.1.4, so that messages and request IDs are rows; that release can never use the store again";
     later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and request IDs as rows";

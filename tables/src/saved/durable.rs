@@ -79,6 +79,7 @@
 mod backlog;
 mod book;
 mod client;
+mod control;
 mod conversion;
 pub(crate) mod copying;
 mod embedded;
@@ -93,6 +94,7 @@ pub(crate) mod record;
 mod reminders;
 mod reminding;
 mod replied;
+pub(crate) mod report;
 mod requests;
 mod row_store;
 mod sending;
@@ -111,6 +113,8 @@ use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireErr
 
 pub(super) use book::Book;
 pub use client::{DurableError, Idempotent};
+#[doc(hidden)]
+pub use control::Control;
 use generated::{Receiver, Sending};
 pub use listing::{Outboxes, Undelivered};
 

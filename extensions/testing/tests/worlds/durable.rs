@@ -3,6 +3,7 @@
 mod clearing;
 mod fields;
 mod jobs;
+mod operating;
 mod poison;
 mod reminders;
 mod requests;

@@ -84,7 +84,8 @@ impl Controller {
         // The control would start empty tables, and seem to have succeeded.
         if tables.database().is_none() && !tables.are_started() {
             let node = cx.node().name();
-            let why = format!("{node} has no store: name a node that has one, as the last argument");
+            let why =
+                format!("{node} has no store: name a node that has one, as the last argument");
             return reply.send(Err(why));
         }
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {

@@ -176,7 +176,7 @@ impl Tables {
             DurableFormat::Rows => Ok(self.list_messages(count, &filter, &[]).await?),
             DurableFormat::Undecided => Ok(Vec::new()),
             DurableFormat::Embedded => Err(DurableError::Failed(
-                "the store has the format of 0.1.4: list messages with `undelivered`, or call `switch_durable_format`".to_owned(),
+                "the store has the format of 0.1.4: list messages with `undelivered`, or switch it for good with `durable switch` in the shell or `switch_durable_format`".to_owned(),
             )),
         }
     }

@@ -24,7 +24,8 @@ async fn fill(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
     let filter = rows.take_filter().unwrap_or_default();
     // One more than the limit, so that the total shows that rows were left out.
     let count = MATCHES_MAX.max(rows.limit() + 1);
-    let found = Tables::of(&node).waiting_messages(count, |message| matches(message, &filter)).await;
+    let found =
+        Tables::of(&node).waiting_messages(count, |message| matches(message, &filter)).await;
 
     for message in found.map_err(|error| ExitReason::error(cause(error)))? {
         rows.push(row(message));

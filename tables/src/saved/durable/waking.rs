@@ -108,6 +108,6 @@ pub(super) fn report_undelivered(
 ) {
     let why = format!("to {}: {error}", actor_text(to));
     report_error!(node, Problem::error("Undelivered", actor, &why), is_logged: is_new,
-        "a durable send cannot be delivered, and is retried: `undelivered` lists such messages",
+        "a durable send cannot be delivered, and is retried: `durable list` in the shell shows such messages",
         node = %node.name(), error = %Escaped(&why));
 }

@@ -1,7 +1,7 @@
 //! The report and the controls on which the shell's `durable` commands are built.
 
-use starlings::tables::durable::Control;
 use starlings::inspection::{Query, Report};
+use starlings::tables::durable::Control;
 
 use super::*;
 
@@ -24,7 +24,8 @@ fn a_listed_message_is_retried_by_its_id() {
         account(&node, "k").tell(treasury(&node), 13, 2).await?;
         sleep(secs(30)).await;
         let listed = list(&node, "failing").await?;
-        let cells = ["sender", "receiver", "method", "waiting"].map(|column| first(&listed, column));
+        let cells =
+            ["sender", "receiver", "method", "waiting"].map(|column| first(&listed, column));
         assert_eq!(cells, ["accounts/k", "treasury", "note", "2"]);
         assert!(first(&listed, "error").contains("an unlucky number"));
 
