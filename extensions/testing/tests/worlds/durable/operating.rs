@@ -19,7 +19,7 @@ async fn run(node: &Node, control: Control) -> Fallible<bool> {
 
 #[test]
 fn a_listed_message_is_retried_by_its_id() {
-    on_one(bank, async |_, node| {
+    on_each(&[Store::File, Store::Database], bank, async |_, node| {
         outside(&node).has_bug.store(true, SeqCst);
         account(&node, "k").tell(treasury(&node), 13, 2).await?;
         sleep(secs(30)).await;
@@ -40,8 +40,8 @@ fn a_listed_message_is_retried_by_its_id() {
 
 #[test]
 fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
-    on_one(bank, async |_, node| {
-        let to = node.keyed::<Account>("late").get("k");
+    on_each(&[Store::File, Store::Database], bank, async |_, node| {
+        let to = late(&node);
         account(&node, "k").tell(to.clone(), 1, 2).await?;
         let listed = list(&node, "late/").await?;
         assert_eq!(first(&listed, "state"), "waiting");
@@ -50,10 +50,22 @@ fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
         assert!(run(&node, discard.clone()).await?);
         assert!(!run(&node, discard).await?);
 
-        let late = Keyed::<Account>::by(|_| 0).into_child("late");
-        Supervisor::one_for_one().child(late).start(&node).await?;
-        sleep(secs(12)).await;
+        start_late(&node).await?;
         assert_eq!(to.notes().await?, [2]);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_old_store_advises_the_switch_and_lists_its_messages_afterwards() {
+    on_each(&[Store::OldDatabase], bank, async |_, node| {
+        account(&node, "k").tell(late(&node), 1, 2).await?;
+        assert!(list(&node, "").await.unwrap_err().to_string().contains("`durable switch`"));
+        assert!(!run(&node, Control::IsSwitched).await?);
+
+        assert!(run(&node, Control::Switch).await?);
+        assert!(run(&node, Control::IsSwitched).await?);
+        assert_eq!(first(&list(&node, "late/k").await?, "waiting"), "2");
         Ok(())
     });
 }
@@ -61,7 +73,7 @@ fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
 #[test]
 #[ignore = "second tier"]
 fn a_filter_or_a_higher_limit_finds_the_messages_beyond_the_first_thousand() {
-    on_one(bank, async |_, node| {
+    on_each(&[Store::File, Store::Database], bank, async |_, node| {
         for key in 1000..2100 {
             account(&node, "k").tell(node.keyed("absent").get(key.to_string()), 1, 1).await?;
         }
