@@ -164,9 +164,9 @@ impl Reminders {
     /// without a reply or drops its `Reply`, the reminder is retried like a job, and the actor's later reminders do not wait
     /// for it. After a shutdown, a replaced instance or a lost node, it is retried too, but that is not a failure.
     ///
-    /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. If `call` makes several calls
-    /// through the `Ref`, that is the first one that has an effect, so the rest is not retried. A call that has an idempotency key,
-    /// or arguments that cannot be stored, is delivered as to any other actor.
+    /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. Whatever `call` does after the
+    /// first such commit is not retried, so let the handler enqueue a job for further work. A call can still take effect twice if it
+    /// is `#[local]` or has an idempotency key, or if the actor's node does not run `Reminders`.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -294,7 +294,6 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     codec: Codec,
     attempt: ending::Attempt,
 ) -> Outcome {
-    attempt.job.shared.state.lock().outlasts_cancellation = true;
     let (reminder, is_periodic) = (attempt.delivery.reminder.clone(), attempt.period > 0);
     let (node, to) = (attempt.node.clone(), (*actor).as_ref().clone());
     let reminding = Arc::new(Reminding::new(node, to, codec, Box::new(attempt)));

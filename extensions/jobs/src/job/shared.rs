@@ -41,7 +41,7 @@ pub(crate) struct State {
     pub(super) has_noticed_end: bool,
     /// It overrides every outcome except a panic.
     pub(crate) wish: Option<Wish>,
-    /// Set for the reminder of a durable actor, whose success cancels its job. The attempt checks the job itself.
+    /// Set once a reminder goes to a durable actor, because a handler that succeeds cancels the job.
     pub(crate) outlasts_cancellation: bool,
     /// The outcome of a synchronous function, which counts even if it is late.
     returned: Option<Outcome>,

@@ -14,8 +14,11 @@ use crate::job::Job;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Key, Options, Phase, Status};
 use crate::proto::lines::occurrence_at;
+use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
-use crate::store::{Addition, Change, OnKeyTaken, Spec, Target, decode, encode};
+use crate::store::{
+    Addition, Change, Changed, OnKeyTaken, QueueStore, Spec, Target, decode, encode,
+};
 
 /// An attempt to deliver one occurrence.
 pub(super) struct Attempt {
@@ -49,6 +52,7 @@ impl DueReminder for Attempt {
                     && matches!(status.phase, Phase::Running { decision: None, .. })
             };
             let Some(status) = status.filter(is_current) else { return Ok(None) };
+            self.job.shared.state.lock().outlasts_cancellation = true;
 
             let successor =
                 if self.period == 0 { None } else { Some(encode(&self.successor(status)).into()) };
@@ -95,26 +99,53 @@ impl Attempt {
     }
 }
 
-/// Ends a reminder within its actor's commit. The successor comes first, because a full queue accepts only a replacement.
+/// Ends a reminder within its actor's commit.
 pub(super) fn end(
     tx: &mut Tx<'_>,
     reminder: &ReminderId,
     successor: Option<&[u8]>,
 ) -> Result<(), TableError> {
     let store = store_of(tx.node()).queue(Reminders::QUEUE);
-    if let Some(successor) = successor {
-        let Successor { id, created_at, spec, status } = decode(successor)?;
-        let addition = Addition {
-            id,
-            created_at,
-            spec,
-            parameters: String::new(),
-            status,
-            on_key_taken: OnKeyTaken::Replace,
-        };
-        store.change_within(tx, &Change::Add(Box::new(addition)))?;
+    let job = JobId::from_bytes(reminder.job);
+    match successor {
+        Some(successor) => pass_key_on(&*store, tx, job, decode(successor)?),
+        None => store.change_within(tx, &cancel(job)).map(drop),
     }
+}
 
-    let job = Target::Id(JobId::from_bytes(reminder.job));
-    store.change_within(tx, &Change::Cancel(job)).map(drop)
+/// Cancels a job, and adds its successor only if the job still had its key. A task or an operator may have cancelled or replaced it
+/// without revoking the ticket.
+///
+/// A database applies the changes later, so their results cannot decide this. Instead, a placeholder takes the key if it is free.
+/// The successor then gets the key only if this cancellation frees it.
+fn pass_key_on(
+    store: &dyn QueueStore,
+    tx: &mut Tx<'_>,
+    job: JobId,
+    successor: Successor,
+) -> Result<(), TableError> {
+    let id = JobId::new(successor.created_at, tx.node().platform().random());
+    let spec = Spec { options: successor.spec.options.clone(), args: Payload::default() };
+    let placeholder = Successor { id, spec, status: successor.status.clone(), ..successor };
+    let holder = store.change_within(tx, &placeholder.into_change(OnKeyTaken::KeepOther))?;
+
+    let changes = if holder == Changed::Added(job) {
+        // Only the tables answer at once. Their queue may be full, and then accepts only a replacement.
+        vec![successor.into_change(OnKeyTaken::Replace), cancel(job)]
+    } else {
+        vec![cancel(job), successor.into_change(OnKeyTaken::KeepOther), cancel(id)]
+    };
+    changes.iter().try_for_each(|change| store.change_within(tx, change).map(drop))
+}
+
+const fn cancel(job: JobId) -> Change {
+    Change::Cancel(Target::Id(job))
+}
+
+impl Successor {
+    fn into_change(self, on_key_taken: OnKeyTaken) -> Change {
+        let Self { id, created_at, spec, status } = self;
+        let parameters = String::new();
+        Change::Add(Box::new(Addition { id, created_at, spec, parameters, status, on_key_taken }))
+    }
 }

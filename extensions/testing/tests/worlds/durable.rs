@@ -1,6 +1,7 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
 mod clearing;
+mod deliveries;
 mod fields;
 mod jobs;
 mod poison;

@@ -31,6 +31,8 @@ pub struct Reminding {
     codec: Codec,
     reminder: Box<dyn DueReminder>,
     progress: Mutex<Progress>,
+    /// Held during each call. A concurrent one would revoke its ticket, or mistake its commit for a cancellation.
+    calling: tokio::sync::Mutex<()>,
 }
 
 /// What has become of a reminder during an attempt.
@@ -77,7 +79,14 @@ impl Reminding {
     /// Begins an attempt.
     #[must_use]
     pub fn new(node: Node, to: Target, codec: Codec, reminder: Box<dyn DueReminder>) -> Self {
-        Self { node, to, codec, reminder, progress: Mutex::new(Progress::Open) }
+        Self {
+            node,
+            to,
+            codec,
+            reminder,
+            progress: Mutex::new(Progress::Open),
+            calling: tokio::sync::Mutex::default(),
+        }
     }
 
     /// What has become of the reminder so far.
@@ -92,6 +101,7 @@ impl Reminding {
 
     /// Returns the reply, or `None` if the reminder has ended before, or if the actor's node cannot end it.
     async fn deliver(&self, message: Option<&Message>) -> Result<Option<Bytes>, RefError> {
+        let _calling = self.calling.lock().await;
         while self.progress() != Progress::Ended {
             let ticket = self.node.platform().random();
             let watch = Request::Watch(Ticket { id: ticket, reminder: self.reminder.id() });

@@ -1,0 +1,130 @@
+//! The calls that the closure of `deliver` may make to a durable actor, and cancellations during a delivery.
+
+use starlings_jobs::JobFilter;
+use starlings_jobs::prelude::*;
+
+use super::*;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Meter {
+    total: u64,
+    has_failed: bool,
+}
+
+#[actor(name = "test.delivered", durable = true)]
+impl Meter {
+    #[call]
+    fn schedule(&self, cx: &mut Cx<Self>) {
+        cx.enqueue(cx.remind("add", secs(1), &()));
+    }
+
+    #[cast]
+    fn cancel(&self, cx: &mut Cx<Self>) {
+        cx.dequeue(cx.cancel_reminder("add"));
+    }
+
+    #[call]
+    fn subscribe(&self, cx: &mut Cx<Self>) {
+        cx.enqueue(cx.remind_every("add", ms(100), ms(100), &()));
+    }
+
+    #[call]
+    fn cancel_in_task(&self, cx: &mut Cx<Self>) {
+        let cancel = cx.cancel_reminder("add");
+        cx.task(async move { assert!(cancel.await.unwrap()) });
+    }
+
+    #[call]
+    fn add(&mut self, amount: u64) {
+        self.total += amount;
+    }
+
+    #[call]
+    #[local]
+    fn fail_once(&mut self, _reminder: Reminder) -> std::io::Result<()> {
+        if !std::mem::replace(&mut self.has_failed, true) {
+            return Err(std::io::Error::other("not yet"));
+        }
+        self.total += 1;
+        Ok(())
+    }
+
+    #[call]
+    fn total(&self) -> u64 {
+        self.total
+    }
+}
+
+async fn start(world: &World, reminders: Reminders) -> Fallible<Node> {
+    let children = move || {
+        vec![
+            reminders.clone().into_child(),
+            Keyed::<Meter>::default().shards(1).into_child("meters"),
+        ]
+    };
+    let [node] = start_with(world, ["a"], Store::File, children).await?;
+    Ok(node)
+}
+
+/// Delivers one reminder, and checks the total that results.
+fn check_total(reminders: &Reminders, expected: u64) {
+    seeds(1).run(async |world| {
+        let node = start(&world, reminders.clone()).await?;
+        let meter: Ref<Meter> = node.keyed("meters").get("gas");
+        meter.schedule().await?;
+        sleep(secs(6)).await;
+
+        let jobs = node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?;
+        assert!(jobs.is_empty(), "{jobs:?}");
+        assert_eq!(meter.total().await?, expected);
+        Ok(())
+    });
+}
+
+#[test]
+fn all_concurrent_calls_of_a_delivery_take_effect() {
+    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| async move {
+        tokio::try_join!(meter.add(1).into_future(), meter.add(10).into_future()).map(drop)
+    });
+    check_total(&reminders, 11);
+}
+
+#[test]
+fn the_reply_to_a_reminder_need_not_be_serializable() {
+    let reminders =
+        Reminders::new().deliver(|meter: Ref<Meter>, reminder| meter.fail_once(reminder));
+    check_total(&reminders, 1);
+}
+
+#[test]
+fn a_cancellation_stops_a_delivery_that_has_not_reached_its_actor() {
+    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| async move {
+        meter.cancel();
+        sleep(secs(3)).await;
+        Ok(meter.add(1).idempotency_key("first").await)
+    });
+    check_total(&reminders, 0);
+}
+
+#[test]
+fn a_periodic_reminder_stays_cancelled_if_a_task_cancels_it_during_a_delivery() {
+    seeds(1).run(async |world| {
+        let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| meter.add(1));
+        let node = start(&world, reminders).await?;
+        world.slow_disk(&node, ms(4)..=ms(4));
+        let meter: Ref<Meter> = node.keyed("meters").get("gas");
+
+        for delay in (96..120).step_by(2) {
+            let until_cancellation = sleep(ms(delay));
+            meter.subscribe().await?;
+            until_cancellation.await;
+            meter.cancel_in_task().await?;
+            sleep(ms(200)).await;
+            assert!(
+                node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty(),
+                "{delay} ms"
+            );
+        }
+        Ok(())
+    });
+}
