@@ -30,9 +30,12 @@ mod tests;
 /// slower.
 pub const LANE_BYTES_SOFT: usize = 512 << 10;
 
-/// The number of bytes not yet written to the socket above which the session ends with `Overflow`. Signals and replies
+/// The number of bytes not yet written to the socket above which the session ends with `Overflow`. Signals
 /// cannot be refused; a peer that lets 64 MiB of them pile up is not keeping up.
 pub const LANE_BYTES_HARD: usize = 64 << 20;
+
+/// The number of buffered bytes above which replies take the bulk lane, where one limit applies to replies of all sizes.
+const REPLY_BYTES_SOFT: usize = LANE_BYTES_HARD / 8;
 
 /// The capacities in bytes that a lane's buffer grows through: for an idle lane, a lane with a few messages, a lane in
 /// use, and a lane at its soft limit. Growing by doubling would touch twice as much memory. The first touch of memory
@@ -155,6 +158,8 @@ impl Lane {
         }
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
+        } else if buffer.bytes.len() >= REPLY_BYTES_SOFT && envelope.is_reply() {
+            return Err(AppendError::Overloaded);
         } else {
             buffer.admit(urgency, envelope.len())?;
         }

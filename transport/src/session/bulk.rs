@@ -13,7 +13,7 @@ use crate::proto::bulk::{MESSAGE_BYTES_MAX, Outgoing, Piece, UNCONFIRMED_SOFT};
 use crate::until::until;
 use crate::wire::After;
 
-/// The number of unsent bytes above which no long message is accepted, not even a reply. Short messages that are queued
+/// The number of unsent bytes above which no long message and no reply is accepted. Other messages that are queued
 /// behind a long message of their sender may exceed this by the hard limit of a lane; beyond that, the session ends
 /// with `Overflow`.
 pub const BULK_BYTES_HARD: usize = 2 * MESSAGE_BYTES_MAX;
@@ -84,7 +84,7 @@ impl Bulk {
             return Err(AppendError::Overloaded);
         }
         let queued = outgoing.bytes() + bytes;
-        if bytes > ENVELOPE_BYTES_MAX && queued > BULK_BYTES_HARD {
+        if (bytes > ENVELOPE_BYTES_MAX || message.is_reply()) && queued > BULK_BYTES_HARD {
             return Err(AppendError::Overloaded);
         }
         let too_many_unconfirmed = outgoing.unconfirmed() >= UNCONFIRMED_HARD;

@@ -10,6 +10,7 @@
 mod failed;
 mod forward;
 pub(crate) mod no_deadline;
+pub(crate) mod pushing;
 pub(crate) mod tracking;
 mod wait;
 
@@ -23,6 +24,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 pub(crate) use failed::Failed;
+use pushing::Pushing;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
@@ -39,7 +41,7 @@ use crate::panics::discard;
 use crate::pid::{AnyPid, Locality, Pid};
 use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
-use crate::remote::carrier::{BoxFuture, LaneKey};
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
@@ -369,7 +371,7 @@ impl<R: Send + 'static> PendingCall<R> {
 enum Pending<R> {
     /// The mailbox is full, and its policy is to wait.
     Pushing {
-        pushing: BoxFuture<'static, bool>,
+        pushing: Pushing,
         /// Boxed for the same reason as `Failed`.
         answer: Option<Box<oneshot::Receiver<Answer<R>>>>,
         callee: Arc<dyn AnyCell>,
@@ -424,16 +426,17 @@ impl<R> Pending<R> {
         }
     }
 
-    /// Returns the error for a caller whose timeout has expired, and withdraws a call that waits for its connection.
+    /// Returns the error for a caller whose timeout has expired, and withdraws a call that waits for room.
     #[cold]
     fn expire(&self) -> CallError {
         match self {
-            Self::Pushing { .. } => CallError::Overloaded,
+            Self::Pushing { pushing, .. } if pushing.withdraw() => CallError::Overloaded,
             Self::Remote { peer, call, queued: Some(timeout), .. } => {
                 let is_unsent = peer.expire(*call, *timeout);
                 if is_unsent { CallError::Overloaded } else { CallError::Timeout }
             }
             Self::Local { .. }
+            | Self::Pushing { .. }
             | Self::Remote { .. }
             | Self::Unanswered { .. }
             | Self::Failed(_) => CallError::Timeout,
@@ -469,7 +472,7 @@ impl<R> PendingCall<R> {
         loop {
             match &mut self.state {
                 Pending::Pushing { pushing, answer, callee } => {
-                    match (ready!(pushing.as_mut().poll(cx)), answer.take()) {
+                    match (ready!(pushing.poll(cx)), answer.take()) {
                         (true, Some(answer)) => {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer: *answer, callee };

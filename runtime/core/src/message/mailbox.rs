@@ -9,6 +9,7 @@
 //! exception, and have their own limit.
 
 mod arrived;
+mod calls;
 mod contention;
 mod guards;
 mod item;
@@ -267,7 +268,7 @@ impl AnyMailbox {
     /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.
     #[cold]
     fn has_room_for(&self, method: Option<usize>, state: &mut State) -> bool {
-        !state.is_full(method) && self.has_room(state)
+        !state.is_full(method) && !state.has_call_before(None) && self.has_room(state)
     }
 
     fn has_room(&self, state: &mut State) -> bool {
@@ -280,7 +281,8 @@ impl AnyMailbox {
         let full_at = self.full_at(state);
         // The short path of a waiting cast must leave the reserved room to the senders that came before it.
         let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
-        state.next_check_at = if state.has_full_methods() { 0 } else { free_until };
+        let checks_all = state.has_full_methods() || !state.pressure.calls.is_empty();
+        state.next_check_at = if checks_all { 0 } else { free_until };
         state.pushed < full_at
     }
 

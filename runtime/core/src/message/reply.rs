@@ -396,14 +396,13 @@ impl RemoteReply {
         let back = &self.0;
         let lane = LaneKey::of_sender();
         *back.state.lock() = ReplyState::Sent;
-        let header = Header::Reply { call: back.call };
         let sent = if back.encoding.get() == Some(&Encoding::Both) {
-            back.peer.answer(lane, &header, &mut |out| {
+            back.peer.reply(lane, back.call, &mut |out| {
                 out.end().extend(COPY_WAS_READ);
                 encode(out)
             })
         } else {
-            back.peer.answer(lane, &header, encode)
+            back.peer.reply(lane, back.call, encode)
         };
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
             back.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));

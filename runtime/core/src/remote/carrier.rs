@@ -153,7 +153,7 @@ pub struct LaneKey(pub u64);
 pub enum Urgency {
     /// For casts, calls and the batches of streams. Above the soft limit, the envelope is refused with [`OutletError::Overloaded`].
     Refusable,
-    /// For signals and replies, to which only the hard limit applies. Beyond that limit, a long reply is refused, and
+    /// For signals and replies, to which only the hard limit applies. Beyond that limit, a reply is refused, and
     /// any other envelope closes the session.
     Forced,
 }

@@ -109,6 +109,26 @@ async fn wait_lets_calls_wait_for_room_within_their_time() {
     assert_eq!(keeper.kept().await, Ok(vec![0, 1, 2, 3]));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn later_messages_stay_behind_calls_that_wait_for_room() {
+    let node = node("a@h");
+    let keeper = node.spawn::<Waits>(()).await.unwrap();
+
+    let mut rounds = Vec::new();
+    for item in 0..200 {
+        rounds.push([(); 8].map(|()| keeper.kept().timeout(Duration::from_secs(60)).send()));
+        if keeper.keep(item).is_err() {
+            keeper.waiting().keep(item).await.unwrap();
+        }
+    }
+
+    for (casts_before, calls) in rounds.into_iter().enumerate() {
+        for call in calls {
+            assert_eq!(call.await.unwrap().len(), casts_before);
+        }
+    }
+}
+
 /// An actor frees a slot for each message of a batch as it handles that message, not only at the end of the batch.
 #[tokio::test(start_paused = true)]
 async fn a_waiting_sender_gets_room_with_the_next_message_that_is_handled() {

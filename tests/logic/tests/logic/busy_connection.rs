@@ -36,6 +36,11 @@ impl Shelf {
     }
 
     #[call]
+    fn fetch(&self, bytes: usize) -> Bytes {
+        load(bytes)
+    }
+
+    #[call]
     fn stored(&self) -> Vec<u32> {
         self.0.clone()
     }
@@ -84,6 +89,15 @@ fn a_burst_of_requests_waits_and_later_casts_and_signals_stay_behind_it() {
         let stored = shelf.stored().send();
         a.drain(&shelf, 10 * SECOND).await;
         assert_eq!(stored.await, Ok((0..120).collect()));
+    });
+}
+
+#[test]
+fn a_burst_of_replies_beyond_the_limit_of_a_lane_does_not_end_the_session() {
+    simulate(async |world| {
+        let Pair { shelf, .. } = pair(&world).await;
+        let calls = (0..1500).map(|_| shelf.fetch(SIZES[0]).timeout(60 * SECOND).send());
+        assert!(join_all(calls).await.iter().all(Result::is_ok));
     });
 }
 

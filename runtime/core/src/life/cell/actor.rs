@@ -15,6 +15,7 @@ use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
 use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
+use crate::message::call::pushing::Pushing;
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
 use crate::message::mailbox::{AnyMailbox, Fill, Mailbox, Overflow, Refused, Verdict};
 use crate::message::reply::RemoteCall;
@@ -24,7 +25,6 @@ use crate::node::problems::Loss;
 use crate::panics::{catch_panic, discard};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
-use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
@@ -128,12 +128,11 @@ impl<A: Actor> ActorCell<A> {
         self.any().discard_refused(&mut Typed::<A>::new(message), error)
     }
 
-    /// Appends the message of a call. If the mailbox is full and its policy is `Wait`, returns a future that waits for
-    /// room and then appends the message.
+    /// Appends the message of a call. If the mailbox is full and its policy is `Wait`, the call waits for room.
     pub(crate) fn push_call(
         self: &Arc<Self>,
         message: A::Message,
-    ) -> Result<Option<BoxFuture<'static, bool>>, CastError> {
+    ) -> Result<Option<Pushing>, CastError> {
         let (message, is_full) = match self.offer(message, 0) {
             Ok(()) => return Ok(None),
             Err(Refused::Full(message)) => (message, true),
@@ -159,7 +158,7 @@ fn on_call_refused(
     cell: Arc<dyn ActorRecord>,
     call: &mut dyn AnyMessage,
     is_full: bool,
-) -> Result<BoxFuture<'static, bool>, CastError> {
+) -> Result<Pushing, CastError> {
     if !is_full {
         cell.refuse(call, CallError::NoProc);
         return Err(CastError::NoProc);
@@ -167,14 +166,17 @@ fn on_call_refused(
     if cell.actor_type().overflow != Overflow::Wait {
         return Err(cell.discard_refused(call, CastError::Overloaded));
     }
+
+    let node = cell.core().pid().home().owner().ok_or(CastError::NoProc)?;
     let (mut call, trace) = (call.boxed(), trace_for(cell.core()));
-    Ok(Box::pin(async move {
-        let is_pushed = cell.mailbox().push_when_room(&mut *call, trace).await;
+    let push = Box::pin(async move {
+        let is_pushed = cell.mailbox().push_call_when_room(&mut *call, trace).await;
         if !is_pushed {
             cell.refuse(&mut *call, CallError::NoProc);
         }
         is_pushed
-    }))
+    });
+    Ok(Pushing::start(&node, push))
 }
 
 impl dyn ActorRecord {

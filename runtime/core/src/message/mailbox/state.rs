@@ -6,6 +6,7 @@ use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
+use crate::ordered::OrdMap;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
 #[repr(C)]
@@ -21,8 +22,8 @@ pub(super) struct State {
     /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
     /// length.
     pub(super) pushed: u64,
-    /// The value of `pushed` at which the next check for room is due. It is 0 while some methods are full, so that
-    /// every message is checked.
+    /// The value of `pushed` at which the next check for room is due. It is 0 while methods are full or calls wait,
+    /// so that every message is checked.
     pub(super) next_check_at: u64,
     pub(super) is_actor_waiting: bool,
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
@@ -48,6 +49,8 @@ pub(super) struct State {
 pub(super) struct Pressure {
     /// Senders that wait for room.
     pub(super) waiting: WaitList,
+    /// The calls that wait, by their numbers in `waiting`, each with its method if that has a guard.
+    pub(super) calls: OrdMap<u64, Option<usize>>,
     /// `None` for nearly all actors.
     pub(super) guards: Option<Box<Guards>>,
     /// The value of `pushed` when a sender last found the lock held.
@@ -63,6 +66,7 @@ pub(super) struct Pressure {
 impl Unset for Pressure {
     const UNSET: &'static Self = &Self {
         waiting: WaitList::EMPTY,
+        calls: OrdMap::new(),
         guards: None,
         contended_at: 0,
         dropped: 0,

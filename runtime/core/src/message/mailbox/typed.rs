@@ -329,7 +329,7 @@ impl<M: Send + 'static> Mailbox<M> {
 
     pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
         let (method, mut unsent) = ((self.guarded)(&message), Some(message));
-        self.append_in_turn(method, &mut |queue| {
+        self.append_in_turn(method, None, &mut |queue| {
             let queue: &mut dyn std::any::Any = queue;
             let queue = queue.downcast_mut::<Queue<Item<M>>>().expect("it is this mailbox's queue");
             queue.push_back(Item::new(unsent.take().expect("it is appended once"), trace));

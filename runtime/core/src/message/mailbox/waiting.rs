@@ -249,7 +249,8 @@ impl AnyMailbox {
         message: &mut dyn AnyMessage,
         trace: Option<TraceContext>,
     ) -> bool {
-        self.append_in_turn(message.guarded(), &mut |queue| message.append_to(queue, trace)).await
+        self.append_in_turn(message.guarded(), None, &mut |queue| message.append_to(queue, trace))
+            .await
     }
 
     /// Like [`AnyMailbox::push_when_room`], but exceeds the capacity instead of waiting. The sender must bound its messages.
@@ -268,14 +269,16 @@ impl AnyMailbox {
         true
     }
 
-    /// `method` is that of the message if it has a guard.
+    /// `method` is that of the message if it has a guard, and `number` its place if it has taken one.
     pub(super) async fn append_in_turn(
         &self,
         method: Option<usize>,
+        number: Option<u64>,
         append: &mut (dyn FnMut(&mut dyn AnyQueue) + Send),
     ) -> bool {
         loop {
             let mut waiter = Waiter::new(self, WaitFor::Room);
+            waiter.number = number;
             let appended = poll_fn(|cx| {
                 let mut locked = self.locked.lock();
                 let state = &mut locked.state;
@@ -308,13 +311,14 @@ impl AnyMailbox {
 
     /// Whether a sender may append its message now.
     fn take_slot(&self, waiter: &mut Waiter<'_>, state: &mut State) -> bool {
-        if waiter.number.is_none() {
+        let has_just_arrived = !waiter.is_queued;
+        if !waiter.may_claim_room(state) || state.has_call_before(waiter.number) {
+            return false;
+        }
+        if has_just_arrived {
             // An empty mailbox reserves nothing, or a woken sender that is not polled would block it for good.
             let is_empty = state.pushed <= self.handled();
             return state.pushed < state.next_check_at || self.has_free_room(state) || is_empty;
-        }
-        if !waiter.may_claim_room(state) {
-            return false;
         }
 
         let waiting = &mut state.pressure.waiting;
