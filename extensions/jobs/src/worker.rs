@@ -226,12 +226,9 @@ impl<Of> Worker<Of> {
     /// Sets how long running jobs may continue once the worker is stopped: 5 s by default. They are then interrupted, and a
     /// durable job goes to another worker without counting a failure.
     ///
-    /// On a node with `drain_within`, jobs may run until 5 s of the drain time are left (half of a short one), or for this time if
-    /// that is longer: both count from the start of the drain. A pool's worker takes calls throughout the drain, so its time
-    /// follows the drain.
-    ///
-    /// If the shutdown has a deadline, each worker waits for at most half of the time that is left. After a drain, no worker
-    /// waits into the last third of the shutdown's time.
+    /// When the node shuts down, jobs may run for its drain time, or for this time if that is longer: both count from the start
+    /// of the shutdown. A pool's worker takes calls throughout the drain, so its time follows the drain. No worker waits into the
+    /// last third of the time given to `shutdown_within`.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.settings.shutdown = time;
         self

@@ -99,7 +99,7 @@ impl Runner {
     /// that needs a quorum and a replica, so start the voters together, and run at most 16 nodes.
     ///
     /// `program` runs once the tree has started. It must await [`Stop`], which makes the node ready, and is dropped,
-    /// with a warning, if it has not returned within a sixth of the grace period after `Stop` has completed.
+    /// with a warning, if it has not returned when three fifths of the grace period have passed.
     ///
     /// The result is a failure, and its cause is logged, if:
     ///
@@ -146,7 +146,7 @@ impl Runner {
     /// # Errors
     /// The node or the tree did not start. No part of the node is left running.
     pub async fn start_on(mut self, builder: NodeBuilder) -> Result<Node, StartError> {
-        let builder = self.apply(builder).drain_within(GRACE_DEFAULT / 2);
+        let builder = self.apply(builder).drain_within(GRACE_DEFAULT);
         let node = builder.start().await.map_err(|why| StartError(why.into()))?;
         let top = self.start_tree(&node, None, true).await.map_err(StartError);
         if top.is_err() {

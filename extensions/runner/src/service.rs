@@ -1,11 +1,11 @@
 //! The life of a service in its process, from its settings to its shutdown.
 //!
 //! Once the node has started, every way out passes through its shutdown. A signal and a failure begin the same
-//! shutdown, except that a service which has failed does not wait for load balancers. Its steps share the grace period:
+//! shutdown, except that a service which has failed does not wait for load balancers. Its steps share the node's deadline, which
+//! leaves a tenth of the grace period for killing actors and exiting:
 //!
 //! ```text
-//!   signal ─▶ withdrawal ─▶ requests ─▶ the node's shutdown ─────────────▶ killing actors, and exiting
-//!                1/6          1/6        the rest; its drain up to 1/2      1/10
+//!   signal ─▶ withdrawal ─▶ requests ─▶ the node's drain ─▶ the reserve ─▶ deadline
 //! ```
 
 use std::{future::pending, panic::AssertUnwindSafe, time::Duration};
@@ -72,12 +72,16 @@ pub(crate) async fn run<F: Future<Output = ()>>(
         process.fail(error);
     }
     let time = if has_work { settings.grace } else { settings.grace / 6 };
-    node.shutdown_within((time * 9 / 10).saturating_sub(process.elapsed())).await;
+    node.shutdown_within(service.time_to_deadline(time)).await;
     let Some(phase) = node.late_phase().filter(|_| has_work) else { return Ok(()) };
     Err(format!("the shutdown was cut off in the phase `{phase}`: raise the grace period").into())
 }
 
 impl Service<'_> {
+    fn time_to_deadline(&self, grace: Duration) -> Duration {
+        (grace * 9 / 10).saturating_sub(self.process.elapsed())
+    }
+
     async fn start_probes(&self) -> Fallible<Option<Observing>> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
@@ -97,15 +101,17 @@ impl Service<'_> {
     ) -> Fallible {
         tracing::info!(node = %self.node.name(), "the supervision tree has started");
         let (stopper, stop) = Stop::new(self.is_serving.clone());
-        let time = self.settings.grace / 6;
+        let grace = self.settings.grace;
         let stopping = async {
             self.process.stopping().await;
+            self.node.limit_shutdown(self.time_to_deadline(grace));
             if let Some(probes) = probes {
                 let has_traffic = *self.is_serving.borrow() && !self.process.has_failed();
-                probes.withdraw(if has_traffic { time } else { Duration::ZERO }).await;
+                probes.withdraw(if has_traffic { grace / 6 } else { Duration::ZERO }).await;
             }
             drop(stopper);
             self.node.end_requests();
+            let time = self.node.work_time_left();
             sleep(time).await;
             if !*self.is_serving.borrow() {
                 return Err("the program was cut off: it must await `stop`, and then return".into());

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use starlings_core::Node;
 use starlings_core::inspection::Escaped;
-use tokio::net::TcpListener;
 use tokio::sync::{Notify, oneshot};
 
 use crate::access::{Access, TOKEN_BYTES_MIN, Token};
@@ -15,6 +14,7 @@ use crate::answers::Answers;
 use crate::health::{Check, Health, LIVE_WITHIN_DEFAULT, Probes};
 #[cfg(feature = "net")]
 use crate::outside::Outside;
+use crate::port::Port;
 use crate::routes::Site;
 use crate::server;
 
@@ -164,6 +164,7 @@ impl Observer {
         let (bound, is_bound) = oneshot::channel();
         let served = Arc::clone(&site);
         let bind_address = address.trim().to_owned();
+        let port = Port::of(node);
         let mut shut_down = node.extension(ShutdownSignal::default).0.subscribe();
         std::thread::Builder::new().name("starlings-watch".to_owned()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -171,18 +172,19 @@ impl Observer {
                 Err(error) => return drop(bound.send(Err(error))),
             };
             runtime.block_on(async {
-                let listener = match TcpListener::bind(bind_address).await {
-                    Ok(listener) => listener,
+                let address = match port.bind(bind_address).await {
+                    Ok(address) => address,
                     Err(error) => return drop(bound.send(Err(error))),
                 };
                 // If `start` was cancelled, exit now, because nobody has a handle with which to stop the observer.
-                if bound.send(listener.local_addr()).is_ok() {
+                if bound.send(Ok(address)).is_ok() {
                     tokio::select! {
-                        () = drive(listener, &served) => {}
+                        () = drive(&port, &served) => {}
                         _ = shut_down.changed() => {}
                     }
                 }
             });
+            port.close();
             // One of the program's checks may never return, so do not wait for blocking tasks.
             runtime.shutdown_background();
         })?;
@@ -194,13 +196,13 @@ impl Observer {
 }
 
 /// Runs until the observer is stopped, or the program's runtime has shut down.
-async fn drive(listener: TcpListener, site: &Arc<Site>) {
+async fn drive(port: &Port, site: &Arc<Site>) {
     #[cfg(feature = "net")]
     let outside = site.outside.drive(&site.answers);
     #[cfg(not(feature = "net"))]
     let outside = std::future::pending();
     tokio::select! {
-        () = server::drive(listener, site) => {}
+        () = server::drive(port, site) => {}
         () = site.health.drive_heartbeat() => {}
         () = site.answers.drive_expiry() => {}
         () = outside, if site.answers.is_outside() => {}

@@ -12,9 +12,10 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
+use crate::port::Port;
 use crate::routes::Site;
 
 /// Programs filter by this target, so it does not follow the name of the crate.
@@ -32,10 +33,10 @@ const HEAD_BYTES_MAX: usize = 32 << 10;
 /// The pause after `accept` fails, for example because the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) async fn drive(listener: TcpListener, site: &Arc<Site>) {
+pub(crate) async fn drive(port: &Port, site: &Arc<Site>) {
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
-        let (stream, caller) = match listener.accept().await {
+        let (stream, caller) = match port.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::debug!(target: LOG_TARGET, %error, "the observer cannot accept a connection");

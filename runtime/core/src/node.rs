@@ -20,6 +20,7 @@ pub(crate) mod problems;
 pub(crate) mod registry;
 pub(crate) mod requests;
 pub(crate) mod resources;
+mod schedule;
 pub(crate) mod shutdown;
 mod stopping;
 pub(crate) mod timers;
@@ -127,8 +128,6 @@ pub(crate) struct NodeInner {
     requests: Requests,
     /// Whether the routers of other nodes may be sending casts to this one.
     has_routed_actors: AtomicBool,
-    /// The deadline at which a shutdown kills the remaining actors.
-    kill_deadline: Mutex<Option<tokio::time::Instant>>,
     is_shut_down: watch::Sender<bool>,
     needs: Needs,
     followers: RwLock<Arc<Vec<Arc<dyn Follower>>>>,

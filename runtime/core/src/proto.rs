@@ -6,4 +6,5 @@ pub(crate) mod bonds;
 mod random;
 pub(crate) mod routing;
 pub(crate) mod splitmix;
+pub(crate) mod stop;
 pub(crate) mod supervision;

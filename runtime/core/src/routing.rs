@@ -27,7 +27,7 @@ mod budget;
 pub(crate) mod dead_letters;
 mod driver;
 pub(crate) mod error;
-mod first;
+pub(crate) mod first;
 pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod ref_call;

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | lifecycle listeners | [`Follower`] |
 //! | extensions and waiters | [`Waiters`]; [`KeptStore`] (the durable record of the keys passed to `keep`), with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
-//! | the shutdown | [`Phase`], [`work_time`], [`RequestEnd`] |
+//! | the shutdown | [`Phase`], [`RequestEnd`] |
 //! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`], [`HoldsKey`] |
 //! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
 //! | state handoff | [`Handoff`], [`Encoded`] |
@@ -73,6 +73,7 @@
 //! | `Node::kill_for` | kills a local actor with a reason |
 //! | `Node::exit_within` | sends an exit signal, with time to stop gracefully |
 //! | `Node::on_phase` | registers a step for a [`Phase`] of the shutdown |
+//! | `Node::limit_shutdown` | sets the deadline of a shutdown that may begin later |
 //! | `Node::late_phase` | the phase that the deadline has cut off |
 //! | `Node::end_requests` | ends the streams that request handlers read, before a shutdown |
 //! | `Node::is_draining` | whether the shutdown has begun with a drain |
@@ -81,7 +82,7 @@
 //! | `Node::is_closing` | whether the shutdown has begun to stop actors |
 //! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
 //! | `Node::time_to_kill`, `Node::grace_period` | the time until the shutdown kills the remaining actors, and the part of it that work may take |
-//! | `Node::drain_time`, `Node::work_time_left` | the configured time of the drain, and the time until work that outlasts the drain must end |
+//! | `Node::drain_time`, `Node::work_time_left` | the configured time of the drain, and the time until the reserve begins |
 //! | `Node::has_stopping_peers`, `Node::find_stopping_peers` | whether other nodes that shut down still have actors |
 //! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
 //! | `RegistryPort::can_grant` | whether the node can get strong names at present |
@@ -199,7 +200,7 @@ pub use crate::node::followers::Follower;
 pub use crate::node::inspect::{AwaitedCall, Seen};
 pub use crate::node::journal::{Details, Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
-pub use crate::node::phases::{Phase, work_time};
+pub use crate::node::phases::Phase;
 pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
 pub use crate::node::registry::registry_of;
 pub use crate::node::requests::RequestEnd;

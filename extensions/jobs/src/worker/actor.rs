@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{backoff_delay, work_time};
+use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,
@@ -55,7 +55,7 @@ pub(super) struct WorkerActor {
     /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
     is_finishing: bool,
     stop_reason: Option<ExitReason>,
-    /// When the jobs' time is up, counted from the start of the node's shutdown. It applies only after a drain.
+    /// When the jobs' time is up, counted from the start of the node's shutdown.
     interrupt_at: Option<Instant>,
     suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
 }
@@ -264,8 +264,7 @@ impl WorkerActor {
 
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
-        self.interrupt_at =
-            Instant::now().checked_add(cx.node().grace_period(self.settings.shutdown));
+        self.interrupt_at = Instant::now().checked_add(self.settings.shutdown);
         self.drain();
         self.report(cx);
     }
@@ -274,10 +273,8 @@ impl WorkerActor {
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
         self.drain();
         self.stop_reason = Some(stop.0);
-        let interrupt_at = self.interrupt_at.filter(|_| cx.node().is_draining());
-        let time = interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
-        let time = time.min(work_time(cx.node().work_time_left(), REPORT_TIME));
-        cx.send_after(cx.node().grace_period(time), Timer::Interrupt);
+        let time = self.interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
+        cx.send_after(time.min(cx.node().work_time_left()), Timer::Interrupt);
         self.report(cx);
     }
 }

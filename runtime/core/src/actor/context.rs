@@ -21,7 +21,7 @@ use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
 use crate::life::effects::{Effects, Scheduled, note_scheduled};
 use crate::life::gate::Gate;
-use crate::life::handoff::{HandOnError, Handoff};
+use crate::life::handoff::{Busy, HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -285,8 +285,13 @@ impl<A: Actor> Cx<A> {
     /// waits for the reply. From here on, no error that is sent through `reply` makes a `Ref` send the call again,
     /// and [`Reply::is_given_up`] also reports a cancellation from another node or through a forwarding actor.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
-        let pending = self.common.deferred().add();
-        reply.mark_deferred(pending, self.handoff().map(Handoff::add_pending_reply));
+        let pending = self.common.deferred().calls.add();
+        reply.mark_deferred(pending, self.busy_with_reply());
+    }
+
+    /// Keeps this actor, or its keyed owner, from being passivated while it owes a reply.
+    pub(crate) fn busy_with_reply(&self) -> Option<Busy> {
+        self.handoff().map(Handoff::add_pending_reply).or_else(|| self.cell.core().busy_owner())
     }
 
     /// Called after a method has returned the reply to its call, and before that reply is sent.

@@ -19,6 +19,7 @@ use crate::life::closing::Closing;
 use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
+use crate::life::unit::Drained;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, ExitNotifications};
@@ -35,6 +36,8 @@ pub(crate) struct Core {
     type_name: fn() -> &'static str,
     supervised: bool,
     will_be_restarted: bool,
+    /// Whether the actor is in the [unit](super::unit) of a keyed actor or a singleton, and is not its owner.
+    has_routed_owner: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
@@ -59,6 +62,7 @@ struct Lifecycle {
     /// See [`ExitCleanup::is_listed`].
     is_listed: bool,
     start_wait: StartWait,
+    drained: Option<Drained>,
     extras: LazyBox<Extras>,
 }
 
@@ -139,6 +143,7 @@ impl Core {
             is_torn_down: false,
             is_listed: false,
             start_wait: StartWait::None,
+            drained: None,
             extras: LazyBox::default(),
         };
         if let Some(slot) = &options.slot {
@@ -152,6 +157,8 @@ impl Core {
                 || options.handoff.is_some(),
             will_be_restarted: options.handoff.is_some()
                 || (options.supervised && options.restart != Restart::Temporary),
+            has_routed_owner: (options.supervised || options.is_stopped_by_owner)
+                && has_routed_owner(options),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             start: start::Start::default(),
@@ -202,9 +209,26 @@ impl Core {
         self.lifecycle.lock().extras.handoff.clone()
     }
 
-    /// Keeps a keyed actor from being passivated until the result is dropped.
+    /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.
     pub(crate) fn busy(&self) -> Option<Busy> {
-        self.handoff().map(|handoff| handoff.busy())
+        self.handoff().map(|handoff| handoff.busy()).or_else(|| self.busy_owner())
+    }
+
+    #[inline]
+    pub(crate) fn busy_owner(&self) -> Option<Busy> {
+        if !self.has_routed_owner {
+            return None;
+        }
+        Some(self.pid.home().owner()?.handoff_above(self)?.busy())
+    }
+
+    /// How the drain of the actor's unit has ended, if there has been one.
+    pub(crate) fn drained(&self) -> Option<Drained> {
+        self.lifecycle.lock().drained
+    }
+
+    pub(super) fn note_drained(&self, outcome: Drained) {
+        self.lifecycle.lock().drained = Some(outcome);
     }
 
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
@@ -434,6 +458,14 @@ impl Core {
             (waiter.notify)(reason);
         }
     }
+}
+
+fn has_routed_owner(options: &Options) -> bool {
+    let parent = options.parent.as_ref().filter(|parent| parent.is_local());
+    parent.and_then(|parent| parent.home().local_cell(parent.serial())).is_some_and(|parent| {
+        let parent = parent.core();
+        parent.has_routed_owner || (options.is_stopped_by_owner && parent.handoff().is_some())
+    })
 }
 
 impl Lifecycle {

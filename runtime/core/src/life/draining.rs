@@ -10,12 +10,15 @@
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
+use crate::life::quiet::Watch;
+use crate::message::stream::flow::{Flow, OwedStream};
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
@@ -23,11 +26,14 @@ use crate::supervisor::report_drained;
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
+/// How often a drain looks again at a timer that it holds back, or at a stream that may have become idle.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
 #[derive(Debug)]
 pub(crate) enum DrainMarker {
-    /// The node is leaving, and waits until the channel closes.
-    Node(#[expect(dead_code, reason = "its drop counts")] mpsc::Sender<Infallible>),
+    /// A [round](super::quiet) waits until the channel closes.
+    Round { watch: Weak<Watch>, _open: mpsc::Sender<Infallible> },
     /// The actor itself is being drained.
     Drain(Weak<dyn AnyCell>),
 }
@@ -54,15 +60,45 @@ pub(crate) struct CheckDrained;
 #[derive(Debug, Default)]
 pub(crate) struct PendingReplies(OnceLock<(Arc<Self>, DrainMarker)>);
 
-/// The deferred replies that an actor has not sent yet.
+/// The deferred replies that an actor has not sent yet, and its open streams.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredReplies {
-    pending: Option<Arc<PendingReplies>>,
+    pub(crate) calls: Owed,
+    pub(crate) streams: Owed,
+    open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,
+    /// The watch of the latest round that the actor has reached.
+    pub(crate) watch: Weak<Watch>,
+}
+
+/// The latest group of [`PendingReplies`].
+#[derive(Debug, Default)]
+pub(crate) struct Owed {
+    pending: Option<Arc<PendingReplies>>,
 }
 
 impl DeferredReplies {
+    /// Counts one more open stream, until the result is dropped.
+    pub(crate) fn add_stream(&mut self, flow: &Arc<Flow>) -> Arc<OwedStream> {
+        if self.open_streams.len() == self.open_streams.capacity() {
+            self.open_streams.retain(|stream| stream.strong_count() > 0);
+            self.open_streams.reserve(self.open_streams.len());
+        }
+
+        let stream = Arc::new(OwedStream::new(flow, self.streams.add()));
+        self.open_streams.push(Arc::downgrade(&stream));
+        stream
+    }
+
+    /// See [`OwedStream::is_work`]. Every stream is asked, so that their silences run at the same time.
+    pub(crate) fn has_working_streams(&self, has_background_work: bool) -> bool {
+        let streams = self.open_streams.iter().filter_map(Weak::upgrade);
+        streams.filter(|stream| stream.is_work(has_background_work)).count() > 0
+    }
+}
+
+impl Owed {
     /// Counts one more pending reply, until the result is dropped.
     pub(crate) fn add(&mut self) -> Arc<PendingReplies> {
         Arc::clone(self.pending.get_or_insert_default())
@@ -77,6 +113,14 @@ impl DeferredReplies {
         if let Some(pending) = self.pending.take() {
             let _ = pending.0.set((self.add(), mark));
         }
+    }
+}
+
+/// Makes a draining actor check repeatedly whether it may exit, because nothing reports that a stream has become idle.
+pub(crate) async fn recheck_until_exit(cell: Arc<dyn AnyCell>) {
+    let mut exited = cell.core().when_exited();
+    while tokio::time::timeout(RECHECK_INTERVAL, &mut exited).await.is_err() {
+        cell.push_info(Info::new(CheckDrained));
     }
 }
 

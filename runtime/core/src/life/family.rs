@@ -188,8 +188,24 @@ impl Node {
     ) -> Vec<Arc<dyn AnyCell>> {
         let children = serials.into_iter().filter_map(|serial| self.cell(serial));
         let exit = Signal::Exit { from: parent.clone(), reason: reason.clone(), linked: true };
-        let signalled = children.inspect(|child| child.on_signal(self, exit.clone()));
+        let signalled = children.inspect(|child| {
+            // The link would kill a helper, but a shutdown lets every actor run `terminate`.
+            if *reason == ExitReason::Shutdown && self.is_closing() && self.is_helper(child) {
+                child.stop(ExitReason::Shutdown);
+            } else {
+                child.on_signal(self, exit.clone());
+            }
+        });
         signalled.filter(|child| child.core().is_exiting()).collect()
+    }
+
+    /// Whether an actor of the program has no supervisor, and is linked to a parent on this node.
+    pub(crate) fn is_helper(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        let core = cell.core();
+        let is_linked = |parent: &AnyPid| {
+            parent.is_local() && core.read_bonds(|bonds| bonds.is_linked(parent)) == Some(true)
+        };
+        !core.is_supervised() && core.parent().is_some_and(is_linked) && !self.is_service(cell)
     }
 
     /// Called when a child that traps exits has lost its parent. If that was its supervisor, this node enforces the

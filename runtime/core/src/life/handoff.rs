@@ -365,15 +365,19 @@ impl Handoff {
     }
 
     /// Returns how many messages the actor has taken, if it is idle. Returns `None` before it has started, while it is
-    /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers.
+    /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers. The same
+    /// goes for the children that it owns.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
         let state = self.state.lock();
         let is_free = state.pending_replies.is_zero() && state.work.is_zero();
         let actor = is_free.then(|| state.actor())?;
         drop(state);
-        let fill = actor?.fill();
-        (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
+        let actor = actor?;
+        let fill = actor.fill();
+        let node = actor.core().pid().home().owner()?;
+        (fill.is_waiting && fill.postponed == 0 && !node.has_busy_children(actor.core()))
+            .then_some(fill.handled)
     }
 
     /// Returns the actor's exit reason while the actor is being torn down.

@@ -19,7 +19,7 @@ mod sync;
 mod typed;
 mod waiting;
 
-use std::sync::OnceLock;
+use std::sync::{OnceLock, Weak};
 use std::task::Waker;
 
 pub(crate) use arrived::Arrived;
@@ -32,6 +32,7 @@ use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 pub(crate) use typed::Mailbox;
 
 use crate::actor::info::Info;
+use crate::life::quiet::Watch;
 use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
@@ -151,6 +152,13 @@ impl AnyMailbox {
         }
     }
 
+    /// Reports each further message to a drain.
+    pub(crate) fn watch(&self, watch: Weak<Watch>) {
+        let state = &mut self.locked.lock().state;
+        state.pressure.watches.push(watch);
+        state.next_check_at = 0;
+    }
+
     /// Whether the actor was asked to stop after the current message.
     pub(crate) fn is_stopping(&self) -> bool {
         matches!(self.locked.lock().state.stop_request, StopRequest::Now(_))
@@ -172,7 +180,10 @@ impl AnyMailbox {
         if self.overflow == Overflow::DropOldest {
             let mut locked = self.locked.lock();
             let state = &mut locked.state;
-            if self.handled() >= state.taken && state.queued() <= self.capacity {
+            if self.handled() >= state.taken
+                && state.queued() <= self.capacity
+                && !state.is_watched()
+            {
                 state.next_check_at = state.pushed.saturating_add(self.capacity);
             }
         }
@@ -282,7 +293,7 @@ impl AnyMailbox {
         // The short path of a waiting cast must leave the reserved room to the senders that came before it.
         let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
         let checks_all = state.has_full_methods() || !state.pressure.calls.is_empty();
-        state.next_check_at = if checks_all { 0 } else { free_until };
+        state.next_check_at = if checks_all || state.is_watched() { 0 } else { free_until };
         state.pushed < full_at
     }
 

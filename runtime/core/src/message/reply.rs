@@ -19,7 +19,6 @@ pub(crate) use untyped::ReturnSlot;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
-use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
 use crate::message::call::no_deadline::{NO_DEADLINE, ReplyDropped};
 use crate::message::call::{Answer, Failed};
@@ -63,7 +62,7 @@ enum Destination<R> {
 struct Deferred<R> {
     reply: Reply<R>,
     _busy: Option<Busy>,
-    _pending: Arc<PendingReplies>,
+    _pending: Arc<dyn Send + Sync>,
 }
 
 pub(crate) type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
@@ -159,7 +158,7 @@ impl<R> Reply<R> {
         }
     }
 
-    pub(crate) fn mark_deferred(&mut self, pending: Arc<PendingReplies>, busy: Option<Busy>) {
+    pub(crate) fn mark_deferred(&mut self, pending: Arc<dyn Send + Sync>, busy: Option<Busy>) {
         let reply = Self::leading_to(self.to.take());
         *self.to = Some(Destination::Deferred(Box::new(Deferred {
             reply,

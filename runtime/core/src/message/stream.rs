@@ -4,6 +4,7 @@
 //! timeouts, guards and a [`Ref`](crate::Ref) apply to the opening as to any call. Items then pass through a channel on one
 //! node, and between nodes the reader [pulls](pull) them in batches.
 
+pub(crate) mod flow;
 mod items;
 pub(crate) mod pull;
 

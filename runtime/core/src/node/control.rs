@@ -42,7 +42,8 @@ impl Node {
     ///
     /// The time limit and the result are those of [`Node::stop_within`]. Meanwhile, senders get `NoProc`, but events such
     /// as downs and timers still arrive. Messages that a guard still postpones at the end are not handled, and calls among
-    /// them fail with `Down(Shutdown)`.
+    /// them fail with `Down(Shutdown)`. An actor that [owns children](crate::Cx::child) closes its mailbox only when they
+    /// have finished their work too, or their longest shutdown time has passed.
     ///
     /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.

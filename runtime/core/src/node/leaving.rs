@@ -8,9 +8,7 @@
 //! nodes leave their groups at once, and are drained when their supervisors stop them.
 //!
 //! A refused call is retried only until its timeout, so a node must not refuse for as long as a job can take. The drain
-//! therefore waits for jobs before it refuses calls. That wait ends one call timeout before the drain does, so that the
-//! calls accepted meanwhile can finish; ending it halfway would waste half of a long drain. A worker's `shutdown` time
-//! may exceed the drain time, so the limit for all waits for jobs is the longest drain that the deadline allows.
+//! therefore closes admission only when the first messages and the jobs are done, or when the [`Schedule`] requires it.
 //!
 //! Keyed actors move first, because a moving actor may need a singleton on that node. A pool also moves before the wait
 //! for jobs, since it would keep starting calls.
@@ -20,29 +18,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Node;
-use super::phases::{Phase, work_time};
+use super::phases::Phase;
+use super::schedule::Limit;
 use super::shutdown::{SHUTDOWN_GRACE, all_exited};
-use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
-use crate::life::draining::DrainMarker;
+use crate::life::quiet::{Members, Scope, Watch, busy_types};
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
+use crate::proto::stop::Schedule;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
-
-/// The part of the drain time that is reserved for [`Phase::Refuse`]. It is only 2 s because, if some work
-/// never finishes, names have no responsive owner for this long, and a call through `via` waits for 5 s.
-const REFUSING_MIN: Duration = Duration::from_secs(2);
-
-/// How long the node waits for new messages that its actors send each other, once they have handled those already
-/// queued. It is limited to 500 ms because actors with timers never become idle.
-const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
+use crate::routing::first::first;
 
 /// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
 /// acknowledge within 200 ms.
@@ -153,71 +144,90 @@ impl Node {
         });
     }
 
-    /// Stops accepting work, and finishes the work in progress, for at most `time`.
-    pub(super) async fn finish_work(&self, time: Duration) {
-        let began = Instant::now();
+    /// Stops accepting work, and finishes the work in progress, within the limits of the [`Schedule`].
+    pub(super) async fn finish_work(&self) {
         self.own_peer().is_leaving.store(true, Ordering::Release);
         let peers = self.nodes().into_iter().chain(self.hidden_nodes());
         for peer in peers.filter_map(|peer| self.connected_peer(&peer)) {
             self.send_leaving(&peer);
         }
-        let left = |of: Duration| of.saturating_sub(began.elapsed());
-        let accepting = work_time(time, REFUSING_MIN);
+
         let finish = async {
             self.timeout(LINGER, pending::<()>()).await;
             let actors = self.program_actors();
-            wait_for_queued_work(&actors).await;
+            Arc::<Watch>::default().run_round(&actors).await;
             self.wait_for_postponed(actors).await;
         };
-        self.drain_phase(Phase::Finish, accepting, finish).await;
+        self.drain_phase(Phase::Finish, finish).await;
+
         let withdraw = async {
             if let Some(registry) = self.registry() {
                 registry.withdraw(self, &AnyPid::is_on_leaving_node);
             }
         };
-        self.drain_phase(Phase::Move, left(accepting), withdraw).await;
-        let confirming = work_time(left(time), REFUSING_MIN);
-        self.drain_phase(Phase::Confirm, confirming, self.wait_for_peer_acks()).await;
+        self.drain_phase(Phase::Move, withdraw).await;
+        self.drain_phase(Phase::Confirm, self.wait_for_peer_acks()).await;
+
         // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
-        let dispatchers =
-            self.hand_over_singletons(left(time), |cell| self.is_exempt_from_drain(cell));
-        // The node keeps accepting calls meanwhile, so the last of them needs the time of a whole call afterwards.
-        let tasks = work_time(time, CALL_TIMEOUT_DEFAULT);
-        self.drain_phase(Phase::Tasks, left(tasks), dispatchers).await;
-        let refuse = async {
-            self.wait_until_idle().await;
-            self.hand_over_singletons(left(time), |_| true).await;
+        let mut dispatchers = self.movable_singletons();
+        dispatchers.retain(|cell| self.is_exempt_from_drain(cell));
+        self.drain_phase(Phase::Tasks, self.hand_over(&dispatchers)).await;
+
+        self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        // If the work was cut off, the singletons must not wait for the actors that stop before them.
+        let mut singletons = self.movable_singletons();
+        singletons.retain(|cell| !cell.core().is_exiting() && !self.is_exempt_from_drain(cell));
+        drop(self.hand_over(&singletons));
+    }
+
+    /// Runs a phase until its limit. Even without any time, the phase is polled once.
+    async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) {
+        let is_last = phase == Phase::Refuse;
+        let limit: Limit = if is_last { Schedule::end_of_work } else { Schedule::end_of_admission };
+        let cut_off = async {
+            self.state_waiters().until_due(|| self.instant_of(limit)).await;
+
+            let (node, phase) = (self.name(), self.0.progress.phase());
+            let step = *self.0.progress.step.lock();
+            if is_last {
+                let busy = busy_types(&self.program_actors());
+                tracing::warn!(%node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
+            } else {
+                tracing::info!(%node, phase, step, "a phase of the drain is late; its work continues during the next phase");
+            }
         };
-        self.drain_phase(Phase::Refuse, left(time), refuse).await;
+        first(self.run_phase(phase, own), cut_off).await;
     }
 
-    /// Runs a phase for at most `time`. Even without any time, the phase is polled once.
-    async fn drain_phase(&self, phase: Phase, time: Duration, own: impl Future<Output = ()>) {
-        if self.timeout(time, self.run_phase(phase, own)).await.is_some() {
-            return;
-        }
-        let (node, name, step) =
-            (self.name(), self.0.progress.phase(), *self.0.progress.step.lock());
-        if phase < Phase::Tasks {
-            tracing::info!(%node, phase = name, step, "a phase of the drain is late; its work continues during the next phase");
-        } else {
-            tracing::warn!(%node, phase = name, step, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
+    /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
+    /// move earlier if other nodes keep giving them work.
+    async fn finish_accepted_work(&self) {
+        // The reader of a session may just have admitted a call.
+        self.timeout(POLL_INTERVAL, pending::<()>()).await;
+
+        let callers = Arc::<Watch>::default();
+        callers.add(&self.movable_singletons());
+        let unless_called = || (!callers.has_remote_senders()).then(|| self.program_actors());
+        self.until_quiet(Scope::Node, &unless_called).await;
+
+        let singletons = self.movable_singletons();
+        if !singletons.is_empty() || callers.has_remote_senders() {
+            self.hand_over(&singletons).await;
+            self.until_quiet(Scope::Node, &|| Some(self.program_actors())).await;
         }
     }
 
-    /// Lets the selected singletons that have a standby answer the calls that they have accepted, and exit.
-    async fn hand_over_singletons(
-        &self,
-        time: Duration,
-        which: impl Fn(&Arc<dyn AnyCell>) -> bool,
-    ) {
-        let mut singletons = self.actors();
-        singletons.retain(|cell| self.has_standby(&**cell) && which(cell));
-        let ended = all_exited(&singletons);
-        for cell in &singletons {
-            cell.hand_over(time.max(SHUTDOWN_GRACE));
+    fn movable_singletons(&self) -> Members {
+        self.actors().into_iter().filter(|cell| self.has_standby(&**cell)).collect()
+    }
+
+    /// Lets singletons answer the calls that they have accepted, and exit. The result waits for their exits.
+    fn hand_over(&self, singletons: &Members) -> impl Future<Output = ()> + use<> {
+        let exited = all_exited(singletons);
+        for cell in singletons {
+            cell.hand_over(self.drain_time_left().max(SHUTDOWN_GRACE));
         }
-        ended.await;
+        exited
     }
 
     /// Waits until no more calls come for the names and groups that this node has given up.
@@ -246,34 +256,20 @@ impl Node {
         self.state_waiters().until_due(due).await;
     }
 
-    /// Waits until those of these actors that have postponed messages have none, for at most the default call timeout.
-    async fn wait_for_postponed(&self, mut actors: Vec<Arc<dyn AnyCell>>) {
-        let end = Instant::now() + CALL_TIMEOUT_DEFAULT;
-        let has_postponed = |cell: &Arc<dyn AnyCell>| cell.fill().postponed > 0;
-        actors.retain(has_postponed);
-        while actors.iter().any(has_postponed) && Instant::now() < end {
-            self.timeout(POLL_INTERVAL, pending::<()>()).await;
-        }
-    }
-
-    /// Waits until the program's actors have handled their queued messages, and those that they send each other
-    /// meanwhile.
-    async fn wait_until_idle(&self) {
-        // This sum changes with every message, and with every actor that starts.
-        let activity = |actors: &[Arc<dyn AnyCell>]| {
-            let fills = actors.iter().map(|cell| cell.fill());
-            fills.map(|fill| fill.handled + fill.len).sum::<u64>() + self.counters().read().spawned
-        };
-        let mut end = None;
-        while end.is_none_or(|end| Instant::now() < end) {
-            let actors = self.program_actors();
-            let before = activity(&actors);
-            wait_for_queued_work(&actors).await;
-            // Check at least twice, because the reader of a session may just have admitted a call.
-            if end.is_some() && activity(&actors) == before {
+    /// Waits until these actors have no postponed messages, or their number has not fallen for the default call timeout.
+    async fn wait_for_postponed(&self, mut actors: Members) {
+        actors.retain(|cell| cell.fill().postponed > 0);
+        let mut fewest = u64::MAX;
+        let mut progress_at = Instant::now();
+        while progress_at.elapsed() < CALL_TIMEOUT_DEFAULT {
+            let count: u64 = actors.iter().map(|cell| cell.fill().postponed).sum();
+            if count == 0 {
                 return;
             }
-            end.get_or_insert_with(|| Instant::now() + IDLE_WAIT_MAX);
+            if count < fewest {
+                fewest = count;
+                progress_at = Instant::now();
+            }
             self.timeout(POLL_INTERVAL, pending::<()>()).await;
         }
     }
@@ -282,15 +278,4 @@ impl Node {
     fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
     }
-}
-
-/// Waits until these actors have handled the messages now in their mailboxes, and have answered the calls among them.
-async fn wait_for_queued_work(actors: &[Arc<dyn AnyCell>]) {
-    let (mark, mut dropped) = mpsc::channel(1);
-    for cell in actors {
-        cell.push_info(Info::new(DrainMarker::Node(mark.clone())));
-        tokio::task::coop::consume_budget().await;
-    }
-    drop(mark);
-    dropped.recv().await;
 }

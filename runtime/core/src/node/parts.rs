@@ -151,7 +151,6 @@ impl NodeParts {
                 progress: Progress::default(),
                 requests: Requests::default(),
                 has_routed_actors: false.into(),
-                kill_deadline: Mutex::default(),
                 is_shut_down: watch::Sender::new(false),
                 needs: Needs::default(),
                 followers: RwLock::default(),

@@ -1,19 +1,19 @@
 //! The phases of a shutdown, and the steps that other crates register for them.
 //!
-//! A phase runs the runtime's own step, and then the registered ones in the order of their names. A shutdown has at most one
-//! deadline, and [`work_time`] is the one rule by which a step shares the time that is left with the steps after it.
+//! A phase runs the runtime's own step, and then the registered ones in the order of their names. The [`Schedule`] limits
+//! their time.
 //!
 //! `Node::at_stop` is not a phase: it concerns one actor, which a supervisor can stop at any time.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Node;
 use crate::ordered::OrdMap;
+use crate::proto::stop::Schedule;
 use crate::remote::carrier::BoxFuture;
 
 /// The phases of a shutdown, in order. Those before [`Phase::Actors`] are the drain, which runs only if the node has a drain
@@ -28,7 +28,7 @@ pub enum Phase {
     Confirm,
     /// Background work finishes. It can take long, so the node still accepts all calls.
     Tasks,
-    /// New calls from other nodes fail. The actors become idle, and singletons move to their standbys.
+    /// New calls from other nodes fail. The accepted work finishes, and singletons move to their standbys.
     Refuse,
     /// The program's actors stop. From now on, only the node's own services can start.
     Actors,
@@ -70,8 +70,9 @@ pub(super) struct Progress {
     pub(super) step: Mutex<&'static str>,
     /// The phase that the deadline has cut off.
     pub(super) late: OnceLock<&'static str>,
-    /// The end of the longest drain that the deadline allows.
-    pub(super) work_ends_at: OnceLock<Instant>,
+    pub(super) schedule: Mutex<Schedule>,
+    /// The instant from which the times of `schedule` count.
+    pub(super) origin: OnceLock<Instant>,
 }
 
 impl Progress {
@@ -83,13 +84,6 @@ impl Progress {
     pub(super) fn phase(&self) -> Option<&'static str> {
         NAMES.get(usize::from(self.reached.load(Ordering::Acquire).checked_sub(1)?)).copied()
     }
-}
-
-/// Returns how much of the time that is `left` a step may take: it leaves a `reserve` for the steps after it, but never more
-/// than half.
-#[must_use]
-pub fn work_time(left: Duration, reserve: Duration) -> Duration {
-    left - reserve.min(left / 2)
 }
 
 impl Node {

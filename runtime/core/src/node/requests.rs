@@ -18,7 +18,7 @@ use super::Node;
 use crate::remote::sender::current_actor;
 
 tokio::task_local! {
-    /// Set in the tasks of actors, in those of `Node::task`, and in the program's blocking work.
+    /// Set in the tasks of actors and routers, in those of `Node::task`, and in the program's blocking work.
     pub(crate) static NODE_TASK: ();
 }
 

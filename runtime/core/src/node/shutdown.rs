@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use super::Node;
-use super::phases::{Phase, work_time};
+use super::phases::Phase;
 use crate::life::cell::AnyCell;
-use crate::node::timers::saturating_add;
+use crate::life::quiet::busy_types;
+use crate::proto::stop::Input;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
 
@@ -23,7 +22,7 @@ const KILL_GRACE: Duration = Duration::from_secs(1);
 impl Node {
     /// Shuts the node down gracefully.
     ///
-    /// The actors without a supervisor stop first, and with them the supervision trees that the program started. Then the
+    /// The actors without a supervisor or a linked parent on this node stop first, and their children after them. Then the
     /// node's own services say goodbye to the other nodes, and the sessions and the services stop.
     ///
     /// A node that was built with `drain_within` first stops accepting work, and finishes the work in progress. A handler
@@ -45,12 +44,14 @@ impl Node {
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown(&self) {
-        self.begin_shutdown(self.0.drain_time);
+        self.begin_shutdown();
         self.wait_for_shutdown().await;
     }
 
     /// Runs the shutdown in a separate task, so that it continues when the caller is stopped.
-    fn begin_shutdown(&self, drain_time: Duration) {
+    fn begin_shutdown(&self) {
+        let drain_time = self.0.drain_time;
+        self.change_schedule(Input::Begun(drain_time));
         let is_first = self.advance(Phase::Finish);
         if drain_time.is_zero() {
             self.advance(Phase::Actors);
@@ -69,56 +70,17 @@ impl Node {
 
     /// Like [`Node::shutdown`], but kills the actors that remain after `time`, regardless of their shutdown times.
     ///
-    /// If a shutdown is already in progress, this sets a deadline for it. If this call begins the drain, the drain gets at
-    /// most two thirds of `time`. If the deadline passes, the log names the phase of the shutdown that was late.
+    /// If a shutdown is already in progress, this sets a deadline for it. The last third of `time` is reserved for
+    /// handovers and `terminate`, so a drain ends before it. If the deadline passes, the log names the phase of the shutdown that was late.
     ///
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown_within(&self, time: Duration) {
-        self.note_deadline(saturating_add(Instant::now(), time));
-        let _ = self.0.progress.work_ends_at.set(saturating_add(Instant::now(), time - time / 3));
-        self.begin_shutdown(self.0.drain_time.min(time - time / 3));
+        self.limit_shutdown(time);
+        self.begin_shutdown();
         let node = self.clone();
         // This needs a separate task too, because the caller may be an actor, which the shutdown stops first.
         let _ = self.run(async move { node.enforce_deadline(time).await }).await;
-    }
-
-    fn note_deadline(&self, at: Instant) {
-        let mut kill_deadline = self.0.kill_deadline.lock();
-        *kill_deadline = Some(kill_deadline.map_or(at, |before| before.min(at)));
-        drop(kill_deadline);
-        self.state_waiters().wake();
-    }
-
-    /// Returns the time until the shutdown kills the remaining actors, if it has a deadline.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn time_to_kill(&self) -> Option<Duration> {
-        self.0.kill_deadline.lock().map(|at| at.saturating_duration_since(Instant::now()))
-    }
-
-    /// Returns how much of the `wanted` time some work may take before the deadline, if as much again is reserved for recording
-    /// its results: at most half of the time that is left.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn grace_period(&self, wanted: Duration) -> Duration {
-        self.time_to_kill().map_or(wanted, |left| wanted.min(work_time(left, wanted)))
-    }
-
-    /// Returns the time that was given to `drain_within`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn drain_time(&self) -> Duration {
-        self.0.drain_time
-    }
-
-    /// Returns what is left of the longest drain that the deadline allows. Work that outlasts the drain must end by then too, so
-    /// that the last third of the shutdown stays free. Without a drain or a deadline, this is `Duration::MAX`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn work_time_left(&self) -> Duration {
-        let end = self.0.progress.work_ends_at.get().filter(|_| self.is_draining());
-        end.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }
 
     async fn enforce_deadline(&self, time: Duration) {
@@ -141,7 +103,7 @@ impl Node {
     }
 
     /// Whether an actor is the supervisor of the node's own services, or a descendant of it.
-    pub(super) fn is_service(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    pub(crate) fn is_service(&self, cell: &Arc<dyn AnyCell>) -> bool {
         let Some(system) = self.0.system.get() else { return false };
         // A parent on another node may have the serial of an unrelated local actor.
         let parent = |cell: &Arc<dyn AnyCell>| {
@@ -159,7 +121,7 @@ impl Node {
         }
         let node = self.name();
         let ended = all_exited(&left);
-        tracing::warn!(%node, left = left.len(), "killing the remaining actors: the shutdown took too long");
+        tracing::warn!(%node, left = left.len(), busy = busy_types(&left), "killing the remaining actors: the shutdown took too long");
         for cell in &left {
             cell.core().kill(ExitReason::Killed);
         }
@@ -170,10 +132,10 @@ impl Node {
         let sessions_ended_before = self.count_ended_sessions();
         self.announce_stopping();
         if !drain_time.is_zero() {
-            self.finish_work(drain_time).await;
+            self.finish_work().await;
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
-        let actors = self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell));
+        let actors = self.stop_all(|cell| self.is_root(cell) && !is_system(cell));
         self.run_phase(Phase::Actors, actors).await;
         let deliver = async {
             self.announce_stopping();
@@ -201,6 +163,13 @@ impl Node {
         self.run_phase(Phase::Save, async {}).await;
         self.run_phase(Phase::Cleanup, self.stop_all(|_| true)).await;
         self.release_resources();
+    }
+
+    /// Whether no other actor of this node is going to stop this one.
+    fn is_root(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        let core = cell.core();
+        core.parent().is_some_and(|parent| !parent.is_local())
+            || !(core.is_supervised() || self.is_helper(cell))
     }
 
     async fn close_sessions(&self) {
@@ -240,7 +209,7 @@ impl Node {
     /// [`SHUTDOWN_GRACE`].
     async fn stop_all(&self, which: impl Fn(&Arc<dyn AnyCell>) -> bool) {
         let chosen = self.actors().into_iter().filter(which);
-        let (supervisors, others): (Vec<_>, Vec<_>) =
+        let (supervisors, mut others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
         let supervisors_exited = all_exited(&supervisors);
         let others_exited = all_exited(&others);
@@ -248,9 +217,11 @@ impl Node {
             cell.stop(ExitReason::Shutdown);
         }
         if self.timeout(SHUTDOWN_GRACE, others_exited).await.is_none() {
-            for cell in &others {
-                cell.core().kill(ExitReason::Killed);
-            }
+            let late = others.iter().filter(|cell| !cell.core().has_stopped());
+            self.kill_all(late.cloned().collect()).await;
+            // The children of an actor that has stopped have their own times.
+            others.retain(|cell| cell.core().has_stopped());
+            all_exited(&others).await;
         }
         supervisors_exited.await;
     }

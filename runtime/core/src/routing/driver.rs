@@ -16,6 +16,7 @@ use super::locator::{CAST_WAIT_MAX, Need, Retry};
 use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
 use crate::escaped::Escaped;
 use crate::node::problems::Problem;
+use crate::node::requests::NODE_TASK;
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
 
@@ -46,7 +47,7 @@ impl Router {
             let retry = Retry::default();
             self.context.node.run(
                 Driver { router, retry, refusal: None, waited: Duration::ZERO, has_warned: false }
-                    .run_and_wake(),
+                    .run_and_wake(self.context.note_driven(self)),
             );
         }
     }
@@ -55,15 +56,21 @@ impl Router {
 impl Driver {
     /// Runs the driver, and wakes the node's waiters whenever it yields or exits, because a shutdown waits for the
     /// queue to shrink.
-    async fn run_and_wake(self) {
-        let node = self.router.context.node.clone();
-        let mut run = pin!(self.run());
+    async fn run_and_wake(self, listed_as: Option<u64>) {
+        let context = Arc::clone(&self.router.context);
+        let node = &context.node;
+        // The scope makes a drain count the delivered casts as accepted work.
+        let mut run = pin!(NODE_TASK.scope((), self.run()));
         poll_fn(|cx| {
             let poll = run.as_mut().poll(cx);
             node.state_waiters().wake_after_unlock();
             poll
         })
         .await;
+
+        if let Some(number) = listed_as {
+            context.note_idle(number);
+        }
     }
 
     async fn run(mut self) {

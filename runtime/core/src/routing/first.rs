@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 /// Returns the output of the future that completes first, and prefers `one`.
-pub(super) async fn first<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
+pub(crate) async fn first<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
     let mut one = pin!(one);
     let mut other = pin!(other);
     poll_fn(|task| match one.as_mut().poll(task) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::address::Routing;
+use super::locator::CAST_WAIT_MAX;
 use super::returns::Receipt;
 use super::router::Router;
 use crate::node::Node;
@@ -50,11 +51,26 @@ impl Node {
 
     /// Waits until all casts are in mailboxes, or their delivery has stopped making progress. Does not wait for casts to an
     /// address that no node can host.
+    ///
+    /// A delivery has not stalled while its receiver is in `init`, or while the drain has time left.
     pub(crate) async fn flush_deliverable(&self) {
         let queued = || self.count_deliverable();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
-        while progress_at.elapsed() < STALL_TIMEOUT {
+        let starts_end = Instant::now() + self.work_time_left().min(CAST_WAIT_MAX);
+        loop {
+            let mut time_left = STALL_TIMEOUT.saturating_sub(progress_at.elapsed());
+            if queued() > 0 {
+                time_left = time_left.max(self.drain_time_left());
+            }
+            if self.awaits_start() {
+                time_left = time_left.max(starts_end.saturating_duration_since(Instant::now()));
+            }
+            if time_left.is_zero() {
+                return;
+            }
+
+            let wait_end = Instant::now() + time_left.min(STALL_TIMEOUT);
             let was_empty = queued() == 0;
             self.flush_peers().await;
             match queued() {
@@ -64,12 +80,46 @@ impl Node {
                     progress_at = Instant::now();
                 }
                 _ => {
-                    let time_left = STALL_TIMEOUT.saturating_sub(progress_at.elapsed());
+                    let time_left = wait_end.saturating_duration_since(Instant::now());
                     let has_progressed = || queued() < fewest.max(1);
                     self.state_waiters().within(time_left, has_progressed).await;
                 }
             }
         }
+    }
+
+    /// Whether a router holds casts for an address that has an instance, or is going to have one.
+    pub(crate) fn has_queued_casts(&self) -> bool {
+        self.any_router(&|router| {
+            router.deliverable() > 0
+                || (router.queued() > 0 && router.context.locator.is_supervised(&router.key))
+        })
+    }
+
+    /// Whether the router of a local name or of a child is delivering its queue to one of these local actors.
+    pub(crate) fn is_routing_to(&self, is_wanted: &dyn Fn(u64) -> bool) -> bool {
+        let Some(routing) = self.find_extension::<Routing>() else { return false };
+        routing.driven_local_routers().iter().any(|router| {
+            let location = router.context.locator.locate_now(&router.key);
+            location.is_some_and(|found| found.pid.is_local() && is_wanted(found.pid.serial()))
+        })
+    }
+
+    /// Whether a router holds casts for a supervised actor that has not finished its `init`.
+    fn awaits_start(&self) -> bool {
+        self.any_router(&|router| {
+            let target = router.route.lock().target().cloned();
+            router.deliverable() > 0
+                && target.map_or_else(
+                    || router.context.locator.is_supervised(&router.key),
+                    |bound| bound.is_starting(),
+                )
+        })
+    }
+
+    fn any_router(&self, holds: &dyn Fn(&Arc<Router>) -> bool) -> bool {
+        self.find_extension::<Routing>()
+            .is_some_and(|routing| routing.casting_routers().iter().any(holds))
     }
 
     /// Counts the casts in the routers, and the envelopes that wait for a connection.

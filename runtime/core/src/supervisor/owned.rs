@@ -1,11 +1,15 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::child::{ChildSpec, spec};
 use super::{StartChildError, Supervisor, is_supervisor, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
+use crate::life::activity::Activity;
+use crate::life::draining::SKIP_PENDING_REPLIES;
+use crate::life::unit::Drained;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
@@ -19,10 +23,10 @@ impl<A: Actor> Cx<A> {
     /// Starts a supervised child that this actor owns, and returns a [`Ref`] that stays valid when the child is restarted.
     /// `with` changes the defaults of the [`ChildSpec`].
     ///
-    /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They stop one at a time, in
-    /// reverse start order, and each handles its queued messages first. So start a child before the siblings that send to it.
-    /// A child that is still busy after four fifths of its [shutdown time](ChildSpec::shutdown) drops the rest of its mailbox,
-    /// so that its `terminate` can run.
+    /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They first finish their
+    /// messages together, including those that they send each other, for at most the longest [shutdown time](ChildSpec::shutdown)
+    /// among them. Then they stop in reverse start order, each within its own shutdown time. A child's work also keeps a keyed
+    /// owner from being passivated.
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
     /// more than three restarts in five seconds, all of them are stopped, and this actor exits with an error.
@@ -73,18 +77,38 @@ impl<A: Actor> Cx<A> {
         let mut spec = Supervisor::dynamic();
         spec.rules.is_owned = true;
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
+        let serial = NonZeroU64::new(supervisor.any().serial());
+        let _ = self.cell().core().with_bonds(|bonds| bonds.family.own_supervisor = serial);
         self.common.own_supervisor().insert(supervisor).clone()
     }
 }
 
 /// Lets a child handle its mailbox, but keeps a fifth of its shutdown time (1 s by default) for its current message and its
 /// `terminate`. The supervisor kills the child when all of that time has passed.
+///
+/// After the drain of its unit, that mailbox holds only late messages, such as those from the `terminate` of a sibling.
 pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration) {
-    if node.cell_of(&pid).is_some_and(|cell| is_supervisor(cell.core())) {
-        let _ = send_event(&pid, DrainChildren);
+    if let Some(cell) = node.cell_of(&pid) {
+        if is_supervisor(cell.core()) {
+            let _ = send_event(&pid, DrainChildren);
+        }
+        match cell.core().drained().filter(|_| !cell.activity().is_some_and(Activity::is_built_in))
+        {
+            Some(Drained::CutOff) => return cell.stop(ExitReason::Shutdown),
+            Some(Drained::OutOfTime | Drained::Quiet) => {
+                cell.core().note_closing();
+                cell.drain(SKIP_PENDING_REPLIES);
+            }
+            None => {}
+        }
     }
+
     let drained = node.drain(&pid, shutdown_time);
-    if node.timeout(shutdown_time - shutdown_time / 5, drained).await.is_none() {
+    if node.timeout(node.grace_period(shutdown_time - shutdown_time / 5), drained).await.is_none()
+        && node
+            .cell_of(&pid)
+            .is_none_or(|cell| !cell.activity().is_some_and(Activity::is_terminating))
+    {
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
         node.stop(&pid, ExitReason::Shutdown);
     }

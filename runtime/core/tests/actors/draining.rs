@@ -142,7 +142,7 @@ async fn a_node_that_drains_takes_no_spawns_and_finishes_its_calls_with_all_its_
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_that_never_ends_holds_up_a_shutdown_for_its_time_and_calls_for_two_seconds() {
+async fn work_that_never_ends_holds_up_a_shutdown_for_its_time_and_calls_for_one_timeout() {
     let (_a, b, clerk, _bridge) = pair().await;
     let (endless, began) = (clerk.by_task(99).timeout(2 * TIME).send(), Instant::now());
     assert_eq!(clerk.coordinate(7).await, Ok(7));
@@ -152,7 +152,7 @@ async fn work_that_never_ends_holds_up_a_shutdown_for_its_time_and_calls_for_two
         }
         began.elapsed().as_secs()
     };
-    assert_eq!(tokio::join!(b.shutdown(), served).1, 18);
+    assert_eq!(tokio::join!(b.shutdown(), served).1, 15);
     assert_eq!(began.elapsed().as_secs(), 20);
     assert_eq!(endless.await, Err(CallError::Down(ExitReason::Shutdown)));
 }

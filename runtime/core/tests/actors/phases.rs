@@ -44,7 +44,7 @@ async fn steps_run_in_the_order_of_their_phases_and_those_of_the_drain_only_in_a
 #[tokio::test(start_paused = true)]
 async fn a_late_step_of_the_drain_is_named_and_leaves_time_for_the_later_phases() {
     for (phase, name, seconds) in
-        [(Phase::Move, "move", 8), (Phase::Tasks, "tasks", 5), (Phase::Refuse, "refuse", 10)]
+        [(Phase::Move, "move", 5), (Phase::Tasks, "tasks", 5), (Phase::Refuse, "refuse", 10)]
     {
         let (node, log, began) = (node_with(10 * SECOND), Log::default(), Instant::now());
         let _listening = log.listen();

@@ -295,9 +295,33 @@ impl dyn ActorRecord {
             return mailbox.drain(ExitReason::Shutdown);
         }
         draining::notify_parent(core);
-        if !core.intercept_stop(&reason) && mailbox.shut() {
-            core.note_closing();
-            mailbox.push_info(Info::new(CheckDrained));
+        if !core.intercept_stop(&reason) && self.drain_with_children().is_none() {
+            self.shut_and_drain();
+        }
+    }
+
+    /// Keeps the mailbox of an owner open until its unit is quiet. Returns `None` if there is no need: the actor owns no
+    /// children, a successor takes its messages, or it has drained with an outer unit.
+    fn drain_with_children(&self) -> Option<()> {
+        let core = self.core();
+        if core.handoff().is_some() || core.drained().is_some() {
+            return None;
+        }
+
+        let node = core.pid().home().owner()?;
+        let supervisor = node.supervisor_of_unit(core)?;
+        let owner = node.cell_of(core.pid())?.into_record()?;
+        node.clone().run(async move {
+            node.drain_with_owner(Arc::clone(&owner) as _, supervisor.core()).await;
+            owner.shut_and_drain();
+        });
+        Some(())
+    }
+
+    fn shut_and_drain(&self) {
+        if self.mailbox().shut() {
+            self.core().note_closing();
+            self.mailbox().push_info(Info::new(CheckDrained));
         }
     }
 

@@ -98,6 +98,7 @@ impl AnyMailbox {
         let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(state);
         let taken = arrival.bytes + count * usize::from(self.slot_bytes);
         state.note_pushed(count);
+        state.tell_watches(true);
         state.pressure.queue_bytes += bytes;
         let mut verdict = Verdict::Go;
         if !has_room {

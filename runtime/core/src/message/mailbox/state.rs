@@ -1,11 +1,14 @@
 //! The data under a mailbox's lock.
 
+use std::sync::Weak;
+
 use coarsetime::Instant;
 
 use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
+use crate::life::quiet::Watch;
 use crate::ordered::OrdMap;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
@@ -61,6 +64,8 @@ pub(super) struct Pressure {
     /// batch.
     pub(super) queue_bytes: u64,
     pub(super) batch_bytes_each: u64,
+    /// The drains that are told of each message.
+    pub(super) watches: Vec<Weak<Watch>>,
 }
 
 impl Unset for Pressure {
@@ -72,6 +77,7 @@ impl Unset for Pressure {
         dropped: 0,
         queue_bytes: 0,
         batch_bytes_each: 0,
+        watches: Vec::new(),
     };
 }
 
@@ -131,6 +137,19 @@ impl State {
             self.queued_at = Instant::now_without_cache_update();
         }
         self.pushed += count as u64;
+    }
+
+    #[inline]
+    pub(super) fn is_watched(&self) -> bool {
+        !self.pressure.watches.is_empty()
+    }
+
+    /// Tells the drains that watch this mailbox of a message. Every slow path of a sender calls this.
+    #[inline]
+    pub(super) fn tell_watches(&self, is_remote: bool) {
+        for watch in self.pressure.watches.iter().filter_map(Weak::upgrade) {
+            watch.note_message(is_remote);
+        }
     }
 
     /// Returns the number of messages in the queue, not counting events.

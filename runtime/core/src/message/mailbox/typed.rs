@@ -260,6 +260,7 @@ impl AnyMailbox {
         method: Option<usize>,
         bytes: u64,
     ) -> Result<(), Overflow> {
+        state.tell_watches(bytes > 0);
         let has_bytes = state.has_bytes(bytes, self.handled());
         let outcome = match self.overflow {
             _ if has_bytes && self.has_room_for(method, state) => Ok(()),

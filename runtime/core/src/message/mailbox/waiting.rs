@@ -264,6 +264,7 @@ impl AnyMailbox {
             return false;
         }
         locked.state.note_pushed(1);
+        locked.state.tell_watches(false);
         message.append_to(&mut locked.queue, trace);
         self.wake(locked);
         true
@@ -290,6 +291,7 @@ impl AnyMailbox {
                 }
                 if self.take_slot(&mut waiter, state) {
                     state.note_pushed(1);
+                    state.tell_watches(false);
                     append(&mut locked.queue);
                     self.wake(locked);
                     return Poll::Ready(Ok(()));

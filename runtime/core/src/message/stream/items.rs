@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use super::flow::Flow;
 use super::pull::Source;
 use super::{End, ItemStream, Rest, StreamError};
 use crate::actor::Actor;
@@ -45,8 +46,8 @@ const LOCAL_ITEMS_MAX: usize = 16;
 /// [`send`](Self::send).
 ///
 /// Until it has ended or its reader has left, a stream counts as a reply that the actor owes. So a keyed actor is not
-/// passivated, and a draining node waits for the stream. [`Node::drain`](crate::Node::drain) waits for it only if the actor has
-/// tasks or timers. The successful end of a stream waits until the state that the actor persists is stored, as a reply does.
+/// passivated. A drain waits for the stream only if a task or timer may continue it, and that of a node or of owned children
+/// gives up after 5 s without an item. The successful end of a stream waits until the state that the actor persists is stored, as a reply does.
 /// Items and errors do not wait for that.
 ///
 /// # Examples
@@ -82,6 +83,7 @@ struct Ending {
     actor: Arc<dyn AnyCell>,
     gate: Option<Arc<dyn Gate>>,
     is_finished: AtomicBool,
+    flow: Arc<Flow>,
 }
 
 /// Tells the reader how its stream has ended.
@@ -103,7 +105,9 @@ impl<A: Actor> Cx<A> {
         encode: Option<Encode<T>>,
     ) -> (Items<T>, OpenStream) {
         let mut owed = Reply::nowhere();
-        self.defer(&mut owed);
+        let flow = Arc::default();
+        let pending = self.common.deferred().add_stream(&flow);
+        owed.mark_deferred(pending, self.busy_with_reply());
         let (sink, rest, end): (_, _, NotifyEnd) =
             if let Some((call, encode)) = reply.remote_call().zip(encode) {
                 let (source, export) = Source::open(call, owed);
@@ -123,7 +127,7 @@ impl<A: Actor> Cx<A> {
             };
         reply.send(ItemStream::of(rest));
         let (end, actor, gate) = (Mutex::new(Some(end)), self.cell(), self.any_gate());
-        let ending = Arc::new(Ending { end, actor, gate, is_finished: false.into() });
+        let ending = Arc::new(Ending { end, actor, gate, is_finished: false.into(), flow });
         let items = Items { sink, ending: Arc::clone(&ending) };
         (items, OpenStream { ending, has_method_returned: false })
     }
@@ -144,6 +148,7 @@ impl<T> Items<T> {
         if is_thread_killed() {
             tokio::task::yield_now().await;
         }
+        self.ending.flow.note_item();
         let (source, encode, scratch) = match &self.sink {
             Sink::Local(items) => return items.send(item).await.map_err(|_| SendItemError::Closed),
             Sink::Remote { source, encode, scratch } => (source, encode, scratch),

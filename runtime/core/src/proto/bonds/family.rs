@@ -1,6 +1,8 @@
 //! What an actor knows as the parent of the actors that it spawned with a link, and as the child of its own parent.
 //! `life::family` explains how it is used.
 
+use std::num::NonZeroU64;
+
 use crate::identity::NodeInstance;
 use crate::ordered::OrdSet;
 use crate::proto::supervision::Shutdown;
@@ -12,6 +14,8 @@ pub(crate) struct Family {
     pub(crate) is_closed: bool,
     /// The actor's own shutdown time, if a supervisor started it.
     pub(crate) shutdown: Option<Shutdown>,
+    /// The serial of the supervisor of the children that the actor owns.
+    pub(crate) own_supervisor: Option<NonZeroU64>,
 }
 
 /// An actor's children, from before their `init` until their exit.

@@ -1,0 +1,90 @@
+//! The decisions of a planned stop: until when accepted work may run ([`Schedule`]), and when it is done ([`Rounds`]).
+//!
+//! ```text
+//!   begin ──────── accepted work ─────────────────▶ end of work ── the reserve ──▶ deadline
+//!                      └ admission closes, at the latest          handovers, `terminate`
+//! ```
+//!
+//! These times are limits: each step begins as soon as the one before it is done. They count from the start of the stop.
+
+mod rounds;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+pub(crate) use rounds::{Finding, Next, Rounds};
+
+use crate::message::call::CALL_TIMEOUT_DEFAULT;
+
+/// The limits of a node's shutdown. Once the drain has begun, no input makes any of them later.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Schedule {
+    deadline: Option<Deadline>,
+    drain: Option<Drain>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Deadline {
+    at: Duration,
+    reserve_at: Duration,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Drain {
+    began: Duration,
+    time: Duration,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Input {
+    /// The stop must be over within this time.
+    Limited(Duration),
+    /// The node has begun to shut down, and may drain for this time.
+    Begun(Duration),
+}
+
+impl Schedule {
+    pub(crate) fn handle(&mut self, now: Duration, input: Input) {
+        match input {
+            Input::Limited(time) => {
+                let at = now.saturating_add(time);
+                let reserve_at = at - time / 3;
+                let deadline = self.deadline.get_or_insert(Deadline { at, reserve_at });
+                deadline.at = deadline.at.min(at);
+                deadline.reserve_at = deadline.reserve_at.min(reserve_at);
+            }
+            Input::Begun(_) if self.drain.is_some() => {}
+            Input::Begun(time) => {
+                self.drain = Some(Drain { began: now, time });
+                // If the program's requests have used up the time for work, the node has accepted calls until now.
+                if let Some(Deadline { at, reserve_at }) = &mut self.deadline {
+                    *reserve_at = (now + at.saturating_sub(now) / 4).max(*reserve_at);
+                }
+            }
+        }
+    }
+
+    /// When the remaining actors are killed.
+    pub(crate) fn deadline(&self) -> Option<Duration> {
+        self.deadline.map(|deadline| deadline.at)
+    }
+
+    /// When the reserve begins. It also ends the work that has a time of its own, such as a job.
+    pub(crate) fn reserve(&self) -> Option<Duration> {
+        self.deadline.map(|deadline| deadline.reserve_at)
+    }
+
+    /// When the drain stops waiting for accepted work.
+    pub(crate) fn end_of_work(&self) -> Option<Duration> {
+        let Drain { began, time } = self.drain?;
+        Some(began.saturating_add(time).min(self.reserve().unwrap_or(Duration::MAX)))
+    }
+
+    /// When the node refuses calls at the latest, so that the last one that it accepts has the time of a whole call.
+    pub(crate) fn end_of_admission(&self) -> Option<Duration> {
+        let began = self.drain?.began;
+        let time = self.end_of_work()?.saturating_sub(began);
+        Some(began + (time - CALL_TIMEOUT_DEFAULT.min(time / 2)))
+    }
+}

@@ -1,0 +1,53 @@
+//! Tests of the limits of a stop, and of its rounds.
+
+use std::time::Duration;
+
+use super::{Finding, Input, Next, Rounds, Schedule};
+
+const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn limits(schedule: &Schedule) -> [Duration; 4] {
+    [schedule.end_of_admission(), schedule.end_of_work(), schedule.reserve(), schedule.deadline()]
+        .map(|limit| limit.unwrap_or(Duration::MAX))
+}
+
+#[test]
+fn the_limits_are_in_order_and_a_further_deadline_makes_none_later() {
+    let times = [secs(0), secs(1), secs(27), Duration::MAX];
+    for drain in times {
+        for first in times {
+            for second in times {
+                let mut schedule = Schedule::default();
+                schedule.handle(secs(0), Input::Limited(first));
+                schedule.handle(secs(0), Input::Begun(drain));
+                let before = limits(&schedule);
+                schedule.handle(secs(2), Input::Limited(second));
+                schedule.handle(secs(2), Input::Begun(drain));
+
+                let after = limits(&schedule);
+                assert!(before.is_sorted() && after.is_sorted());
+                assert!(after.iter().zip(before).all(|(after, before)| *after <= before));
+            }
+        }
+    }
+}
+
+#[test]
+fn requests_and_the_drain_share_one_reserve() {
+    let mut schedule = Schedule::default();
+    schedule.handle(secs(0), Input::Limited(secs(27)));
+    schedule.handle(secs(5), Input::Limited(secs(22)));
+    schedule.handle(secs(5), Input::Begun(secs(30)));
+    assert_eq!(limits(&schedule), [13, 18, 18, 27].map(secs));
+}
+
+#[test]
+fn work_is_done_after_two_quiet_rounds_in_a_row() {
+    let mut rounds = Rounds::default();
+    for finding in [Finding::PassedOn, Finding::Quiet, Finding::Waiting, Finding::Quiet] {
+        assert_ne!(rounds.handle(secs(1), finding), Next::Done);
+    }
+    assert_eq!(rounds.handle(secs(1), Finding::Quiet), Next::Done);
+}
