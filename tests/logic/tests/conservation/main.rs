@@ -6,6 +6,7 @@
 //! The pressure changes with the seed, so three consecutive seeds cover all combinations.
 //!
 //! To add an address or an event, add its variant, and say in `verdict` which errors and losses it permits.
+//! The module `stops` tests planned stops in the same way.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -16,6 +17,7 @@ mod ledger;
 mod pressure;
 mod random;
 mod senders;
+mod stops;
 mod verdict;
 mod worker;
 
@@ -158,18 +160,8 @@ async fn run_in_world(world: &World, case: Case) -> Result<(), String> {
 
 async fn run_over_tcp(case: Case) {
     let shared = Shared::default();
-    let mut nodes = Nodes(Vec::new());
-    for name in case.address.node_names() {
-        // A loaded machine must not look like a lost connection.
-        let builder = tcp::builder(&format!("{name}@localhost"))
-            .heartbeat(secs(1), DEADLINE.as_secs() as u32)
-            .full_mesh(false);
-        let node = shared.configure(builder).start().await.unwrap();
-        for earlier in &nodes.0 {
-            connect(&node, earlier).await;
-        }
-        nodes.0.push(node);
-    }
+    let nodes =
+        start_over_tcp(case.address.node_names(), &|builder| shared.configure(builder)).await;
 
     if let Err(complaints) = case.run(&nodes, &shared).await {
         panic!("{complaints}");
@@ -177,4 +169,20 @@ async fn run_over_tcp(case: Case) {
     for node in nodes.0.iter().rev() {
         node.shutdown().await;
     }
+}
+
+async fn start_over_tcp(names: &[&str], configure: &dyn Fn(NodeBuilder) -> NodeBuilder) -> Nodes {
+    let mut nodes = Nodes(Vec::new());
+    for name in names {
+        // A loaded machine must not look like a lost connection.
+        let builder = tcp::builder(&format!("{name}@localhost"))
+            .heartbeat(secs(1), DEADLINE.as_secs() as u32)
+            .full_mesh(false);
+        let node = configure(builder).start().await.unwrap();
+        for earlier in &nodes.0 {
+            connect(&node, earlier).await;
+        }
+        nodes.0.push(node);
+    }
+    nodes
 }
