@@ -5,7 +5,7 @@
 //! leaves a tenth of the grace period for killing actors and exiting:
 //!
 //! ```text
-//!   signal ─▶ withdrawal ─▶ requests ─▶ the node's drain ─▶ the reserve ─▶ deadline
+//!   signal ─▶ withdrawal ─▶ requests, and the node's drain ─▶ the reserve ─▶ deadline
 //! ```
 
 use std::{future::pending, panic::AssertUnwindSafe, time::Duration};
@@ -111,6 +111,9 @@ impl Service<'_> {
             }
             drop(stopper);
             self.node.end_requests();
+            // Other nodes must stop sending work now. A node that is alone keeps starting jobs, which its requests may await.
+            let _requests =
+                (!self.node.nodes().is_empty()).then(|| self.node.drain_with_requests());
             let time = self.node.work_time_left();
             sleep(time).await;
             if !*self.is_serving.borrow() {
@@ -133,7 +136,10 @@ impl Service<'_> {
     async fn watch(&self, top: Pid<Supervisor>) -> Fallible {
         let why =
             format!("the top supervisor has exited: {}", self.node.monitor(&top).await.reason);
-        self.process.fail(why);
+        // The node stops the tree at the moment when the program is cut off.
+        if !(self.node.is_closing() && self.node.work_time_left().is_zero()) {
+            self.process.fail(why);
+        }
         pending().await
     }
 }

@@ -76,6 +76,7 @@
 //! | `Node::limit_shutdown` | sets the deadline of a shutdown that may begin later |
 //! | `Node::late_phase` | the phase that the deadline has cut off |
 //! | `Node::end_requests` | ends the streams that request handlers read, before a shutdown |
+//! | `Node::drain_with_requests` | begins a shutdown whose drain waits for the program's requests |
 //! | `Node::is_draining` | whether the shutdown has begun with a drain |
 //! | `Cx::serve_until_stopped` | lets an actor accept calls during a drain, which does not wait for them |
 //! | `Spawn::stopped_by_owner` | leaves it to the spawner to stop an actor at a shutdown |

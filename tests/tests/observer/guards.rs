@@ -170,3 +170,13 @@ async fn an_observer_that_cannot_start_says_why_and_one_that_runs_ends_with_its_
     node.shutdown().await;
     until(|| get(&address, "/health/live").0, |status| *status == 0);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_port_is_free_when_the_shutdown_returns() {
+    for _ in 0..10 {
+        let node = alone().await;
+        let observing = Observer::new("127.0.0.1:0").token(TOKEN).start(&node).await.unwrap();
+        node.shutdown().await;
+        std::net::TcpListener::bind(observing.address()).unwrap();
+    }
+}

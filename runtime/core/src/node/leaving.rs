@@ -35,6 +35,10 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 use crate::routing::first::first;
 
+/// For this long, keyed actors and singletons stay for the work under way, even if other nodes keep calling them. Most calls take
+/// less.
+const SLOW_WORK_MIN: Duration = Duration::from_secs(1);
+
 /// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
 /// acknowledge within 200 ms.
 const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -152,13 +156,10 @@ impl Node {
             self.send_leaving(&peer);
         }
 
-        let finish = async {
-            self.timeout(LINGER, pending::<()>()).await;
-            let actors = self.program_actors();
-            Arc::<Watch>::default().run_round(&actors).await;
-            self.wait_for_postponed(actors).await;
-        };
-        self.drain_phase(Phase::Finish, finish).await;
+        let node = self.clone();
+        let mut first_work = self.run(async move { node.finish_first_work().await });
+        let finish = async { drop((&mut first_work).await) };
+        self.drain_phase(Phase::Finish, first(finish, self.until_moves_are_urgent())).await;
 
         let withdraw = async {
             if let Some(registry) = self.registry() {
@@ -171,13 +172,48 @@ impl Node {
         // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
         let mut dispatchers = self.movable_singletons();
         dispatchers.retain(|cell| self.is_exempt_from_drain(cell));
-        self.drain_phase(Phase::Tasks, self.hand_over(&dispatchers)).await;
+        let tasks = async {
+            self.hand_over(&dispatchers).await;
+            if !first_work.is_finished() {
+                let _ = (&mut first_work).await;
+            }
+        };
+        self.drain_phase(Phase::Tasks, tasks).await;
+        first_work.abort();
 
         self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
         // If the work was cut off, the singletons must not wait for the actors that stop before them.
         let mut singletons = self.movable_singletons();
-        singletons.retain(|cell| !cell.core().is_exiting() && !self.is_exempt_from_drain(cell));
+        singletons.retain(|cell| !self.is_exempt_from_drain(cell));
         drop(self.hand_over(&singletons));
+    }
+
+    /// Waits for the work that was under way when the drain began. It may need calls from other nodes.
+    async fn finish_first_work(&self) {
+        self.timeout(LINGER, pending::<()>()).await;
+        self.0.requests.until_finished().await;
+        let actors = self.program_actors();
+        Arc::<Watch>::default().run_round(&actors).await;
+        self.wait_for_postponed(actors).await;
+    }
+
+    /// Completes if other nodes give keyed actors or singletons more work while the first is slow. The new work may be as slow,
+    /// and only a move ends its admission. Singletons that owe replies then begin to move at once.
+    async fn until_moves_are_urgent(&self) {
+        self.timeout(SLOW_WORK_MIN, pending::<()>()).await;
+        let callers = Arc::<Watch>::default();
+        let mut routed = self.program_actors();
+        routed.retain(|cell| cell.core().handoff().is_some());
+        callers.add(&routed);
+        while !callers.has_remote_senders() {
+            self.timeout(LINGER, pending::<()>()).await;
+        }
+
+        routed.retain(|cell| {
+            self.has_standby(&**cell)
+                && cell.core().handoff().is_some_and(|handoff| handoff.owes_replies())
+        });
+        drop(self.hand_over(&routed));
     }
 
     /// Runs a phase until its limit. Even without any time, the phase is polled once.
@@ -202,6 +238,7 @@ impl Node {
     /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
     /// move earlier if other nodes keep giving them work.
     async fn finish_accepted_work(&self) {
+        self.0.requests.until_finished().await;
         // The reader of a session may just have admitted a call.
         self.timeout(POLL_INTERVAL, pending::<()>()).await;
 
@@ -224,7 +261,7 @@ impl Node {
     /// Lets singletons answer the calls that they have accepted, and exit. The result waits for their exits.
     fn hand_over(&self, singletons: &Members) -> impl Future<Output = ()> + use<> {
         let exited = all_exited(singletons);
-        for cell in singletons {
+        for cell in singletons.iter().filter(|cell| !cell.core().is_exiting()) {
             cell.hand_over(self.drain_time_left().max(SHUTDOWN_GRACE));
         }
         exited

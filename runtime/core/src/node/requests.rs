@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Waker};
 
-use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
+use tokio::sync::{Notify, watch};
 
 use super::Node;
 use crate::remote::sender::current_actor;
@@ -26,6 +26,14 @@ tokio::task_local! {
 pub(super) struct Requests {
     have_ended: AtomicBool,
     on_end: Arc<Notify>,
+    /// Has a receiver while the program's requests are under way during a drain.
+    under_way: watch::Sender<()>,
+}
+
+impl Requests {
+    pub(super) async fn until_finished(&self) {
+        self.under_way.closed().await;
+    }
 }
 
 /// The part of an endless stream that notices `Node::end_requests`.
@@ -49,6 +57,15 @@ impl RequestEnd {
 }
 
 impl Node {
+    /// Begins the shutdown. Its drain counts the program's requests as accepted work until the result is dropped.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn drain_with_requests(&self) -> impl Send + use<> {
+        let under_way = self.0.requests.under_way.subscribe();
+        self.begin_shutdown();
+        under_way
+    }
+
     /// Ends the subscriptions of topics, and the streams of changes to presence, tables and caches, unless an actor, its task, a
     /// job or a [`Node::task`] reads them. Those that are opened later end at once.
     ///

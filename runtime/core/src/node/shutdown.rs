@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Runs the shutdown in a separate task, so that it continues when the caller is stopped.
-    fn begin_shutdown(&self) {
+    pub(super) fn begin_shutdown(&self) {
         let drain_time = self.0.drain_time;
         self.change_schedule(Input::Begun(drain_time));
         let is_first = self.advance(Phase::Finish);
