@@ -599,7 +599,8 @@ pub mod tables {
 /// failed call is counted under its error, as `SelfCall`, or as `Abandoned` if its caller dropped it. A reply of `Err`, or
 /// a call that was sent with `send` and never awaited, is no failure. The library's own actors retry, so their problems
 /// have the topic `internal`. `WaitCycle` (a deadlock) and `LongWaitForRoom` are counted twice a second while they last.
-/// `ChildPending` is counted for each failed attempt to start a pending child.
+/// `ChildPending` is counted for each failed attempt to start a pending child, and `ChildKeepsFailing` for each crash of a
+/// child with a backoff, from the third in a row.
 ///
 /// # Examples
 ///

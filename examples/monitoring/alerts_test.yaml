@@ -150,6 +150,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: a@h}
             exp_annotations: {summary: "a@h is near its container's memory limit: see Memory on its observer page"}
+  # A child with a long backoff crashes once a minute.
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_errors_total{node="a@h",kind="ChildKeepsFailing"}', values: 1+1x10}
+    alert_rule_test:
+      - alertname: StarlingsChildKeepsFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h, kind: ChildKeepsFailing}
+            exp_annotations: {summary: "Actors are failing repeatedly on a@h: try `events` in the shell"}
   # One job scrapes the pods of two healthy clusters, and an unrelated pod that is down.
   - interval: 1m
     input_series:

@@ -198,9 +198,12 @@ impl Groups {
     /// Removes local actors that are about to exit from the groups of all scopes: see [`State::retire`].
     #[doc(hidden)]
     pub fn retire(node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
+        let staying = crate::names::staying_supervisors(node);
         let scopes = GroupsEffects::scopes(node).into_iter();
         for driver in scopes.filter(|driver| driver.effects().scope != CLOSING_SCOPE) {
-            driver.apply(|state, _, outbox| state.retire(ends, outbox));
+            let is_election = driver.effects().scope == crate::STANDBYS_SCOPE;
+            let ends = |pid: &AnyPid| ends(pid) && !(is_election && staying.contains(pid));
+            driver.apply(|state, _, outbox| state.retire(&ends, outbox));
         }
     }
 

@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Turns;
 use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
 
@@ -95,7 +95,15 @@ impl Names {
         let names = self.clone();
         let groups = Groups::in_scope(self.0.node(), STANDBYS_SCOPE);
         let supervisor = supervisor.clone();
-        Some(Box::new(Candidate { names, groups, name, supervisor, on_change, metadata: None }))
+        Some(Box::new(Candidate {
+            names,
+            groups,
+            name,
+            supervisor,
+            on_change,
+            metadata: None,
+            staying: None,
+        }))
     }
 }
 
@@ -114,6 +122,16 @@ impl Watchers {
     }
 }
 
+/// The local supervisors that outlast a drain, each with the name for which it does.
+#[derive(Default)]
+struct Staying(Mutex<OrdSet<(AnyPid, Key)>>);
+
+/// The supervisors that a drain must leave among the candidates. They withdraw by themselves.
+pub(crate) fn staying_supervisors(node: &Node) -> OrdSet<AnyPid> {
+    let Some(staying) = node.find_extension::<Staying>() else { return OrdSet::new() };
+    staying.0.lock().iter().map(|(supervisor, _)| supervisor.clone()).collect()
+}
+
 struct Candidate {
     names: Names,
     groups: Groups,
@@ -122,6 +140,8 @@ struct Candidate {
     on_change: Arc<OnChange>,
     /// `None` until the candidate has joined the group.
     metadata: Option<Metadata>,
+    /// Set if the candidate outlasts a drain.
+    staying: Option<Arc<Staying>>,
 }
 
 impl Candidate {
@@ -152,11 +172,21 @@ impl Candidacy for Candidate {
     fn reserve(&mut self) {
         self.join(&[]);
     }
+
+    fn outlast_drain(&mut self) {
+        let staying = self.names.0.node().extension(Staying::default);
+        staying.0.lock().insert((self.supervisor.clone(), self.name.clone()));
+        self.staying = Some(staying);
+    }
 }
 
 impl Drop for Candidate {
     fn drop(&mut self) {
         self.leave();
+        if let Some(staying) = &self.staying {
+            staying.0.lock().remove(&(self.supervisor.clone(), self.name.clone()));
+        }
+
         let mut all = self.names.0.effects().watchers.0.lock();
         if let Some(watchers) = all.get_mut(&self.name) {
             watchers.retain(|watcher| !Arc::ptr_eq(watcher, &self.on_change));

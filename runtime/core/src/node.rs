@@ -392,6 +392,11 @@ impl Node {
         AnyPid::new(Arc::clone(&self.0.me), serial)
     }
 
+    /// Returns a pid that no actor has had or will have.
+    pub(crate) fn unused_pid(&self) -> AnyPid {
+        self.own_pid(self.0.serials.fetch_add(1, Ordering::Relaxed))
+    }
+
     pub(crate) fn cell(&self, serial: u64) -> Option<Arc<dyn AnyCell>> {
         self.0.cells.get(&serial).map(|cell| Arc::clone(&cell))
     }

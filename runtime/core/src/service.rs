@@ -120,7 +120,7 @@
 //! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
 //! | `Target::address`, `Target::at`, `RefCall::into_parts` | take a `Ref` or a call apart, and make a target from a stored address |
 //! | `Node::flush_routers` | waits until the casts that this node has queued are in mailboxes |
-//! | `Node::note_supervisors_changed`, `Candidacy::reserve` | tell routers whether a singleton is supervised |
+//! | `Node::note_supervisors_changed`, `Candidacy::reserve`, `Candidacy::outlast_drain` | tell routers and standbys whether a singleton is supervised |
 //! | `Node::deliver_checked` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
 //! | `AnyPid::is_on_node_that_returns_casts` | always `true`: every node sends back casts that reach a closed mailbox |

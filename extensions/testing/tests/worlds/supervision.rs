@@ -1,5 +1,7 @@
 //! Supervision under faults: of single children, of nodes and of the network.
 
+mod control;
+mod finishing;
 mod lifetimes;
 mod part;
 mod pending;

@@ -82,6 +82,7 @@ impl<A: Actor> Cx<A> {
 
     /// Stops this actor after the current message. Its `terminate` runs.
     pub fn stop(&self, reason: ExitReason) {
+        crate::supervisor::note_own_stop(self.cell.core(), &reason);
         self.note_closing();
         self.cell.mailbox.stop(reason);
     }

@@ -150,6 +150,8 @@ struct State {
     is_idle: bool,
     /// Whether the instance has lost its name, its shard or its saved state.
     is_superseded: bool,
+    /// Whether the instance has stopped itself with `Normal`. An earlier request to stop may still decide its exit reason.
+    is_finished: bool,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
@@ -516,6 +518,16 @@ impl Handoff {
 
     pub(crate) fn name(&self) -> Option<(Arc<str>, Arc<str>)> {
         self.name.get().cloned()
+    }
+
+    pub(crate) fn note_finished(&self) {
+        self.state.lock().is_finished = true;
+    }
+
+    /// Whether an instance that exits for this reason has finished its work.
+    pub(crate) fn has_finished(&self, reason: &ExitReason) -> bool {
+        *reason == ExitReason::Normal
+            || (*reason == ExitReason::Shutdown && self.state.lock().is_finished)
     }
 
     /// It is displayed as `kind/key` for a keyed actor, and as the cluster name for a singleton.

@@ -79,6 +79,8 @@ pub(crate) struct Options {
     pub(crate) shutdown: Option<Shutdown>,
     /// Whether the start has already waited for an exiting actor to free its name.
     pub(crate) has_waited_for_name: bool,
+    /// Whether the start fails if the singleton turns out to have run elsewhere when its strong name is granted.
+    pub(crate) runs_once: bool,
     /// Whether its spawner stops the actor instead, in which case it may also start during the shutdown.
     pub(crate) is_stopped_by_owner: bool,
     /// Set if the parent receives the reply as an event instead of awaiting it.
@@ -110,6 +112,7 @@ impl Unset for Options {
         restart: Restart::Permanent,
         shutdown: None,
         has_waited_for_name: false,
+        runs_once: false,
         is_stopped_by_owner: false,
         request: None,
         slot: None,

@@ -203,7 +203,7 @@ impl Node {
         if parent.is_some_and(|parent| !self.adopt(parent, pid.serial())) && options.supervised {
             return Err(SpawnError::ShuttingDown);
         }
-        let handoff = self.register_spawn_names(&options.names, pid)?;
+        let handoff = self.register_spawn_names(options, pid)?;
         let handoff = handoff.or_else(|| options.handoff.clone());
         if let Some(parent) = parent {
             // If the parent exits during `init`, so does the child.

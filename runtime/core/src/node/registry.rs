@@ -11,12 +11,14 @@ use super::Node;
 use crate::error::SpawnError;
 use crate::identity::NodeInstance;
 use crate::life::handoff::Handoff;
-use crate::life::spawn::names::{ClusterName, SpawnNames};
+use crate::life::spawn::Options;
+use crate::life::spawn::names::ClusterName;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::dead_letters::Recipient;
 use crate::routing::locator::{Locator, Namespace};
+use crate::supervisor::unless_run_elsewhere;
 
 fn no_registry(node: &Node) -> String {
     let node = node.name();
@@ -234,6 +236,10 @@ pub trait Candidacy: Send + Sync + fmt::Debug {
     /// Announces only that the name is supervised, without taking part in the election.
     #[doc(hidden)]
     fn reserve(&mut self) {}
+
+    /// Keeps the supervisor among the candidates when its node drains, so that it can say whether the singleton has finished.
+    #[doc(hidden)]
+    fn outlast_drain(&mut self) {}
 }
 
 /// What happens to an actor that loses its cluster name in a conflict (split brain).
@@ -268,9 +274,10 @@ impl Node {
     /// Registers the names of an actor that is about to start. If it has a cluster name, returns the actor's handoff.
     pub(crate) fn register_spawn_names(
         &self,
-        names: &SpawnNames,
+        options: &Options,
         pid: &AnyPid,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        let names = &options.names;
         // The local name comes first, because the cluster name makes the actor the heir of a backlog.
         if let Some(name) = &names.local {
             self.name_locally(name, pid)?;
@@ -286,7 +293,16 @@ impl Node {
             registry.register_successor(self, text, pid, on_conflict)?.unwrap_or_default();
         handoff.set_name(Arc::default(), text.as_str().into());
         if is_strong {
-            handoff.start_if(registry.register_strong(self, text, pid));
+            let mut granted = registry.register_strong(self, text, pid);
+            if options.runs_once {
+                granted = Box::pin(unless_run_elsewhere(
+                    self.clone(),
+                    text.clone(),
+                    pid.clone(),
+                    granted,
+                ));
+            }
+            handoff.start_if(granted);
         }
         Ok(Some(handoff))
     }

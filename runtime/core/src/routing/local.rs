@@ -58,6 +58,8 @@ impl Instances for LocalNames {
 /// The instance that a child spec has started last.
 #[derive(Debug, Default)]
 pub(crate) struct ChildInstance {
+    /// The number of its private address space.
+    pub(super) number: u64,
     router: OnceLock<Weak<Router>>,
     state: Mutex<ChildState>,
     changes: Notify,
@@ -129,8 +131,12 @@ impl ChildReporter {
         let wanted = (actor.name)();
         let mismatch = (wanted != type_name)
             .then(|| format!("the child is a `{type_name}`, not a `{wanted}`"));
-        let instance = Arc::new(ChildInstance { mismatch, ..ChildInstance::default() });
-        let space = Space::Private(node.instance().clone(), node.next_ref());
+        let instance = Arc::new(ChildInstance {
+            number: node.next_ref(),
+            mismatch,
+            ..ChildInstance::default()
+        });
+        let space = Space::Private(node.instance().clone(), instance.number);
         let space =
             node.new_space(actor, space, locator(node, actor, Box::new(Arc::clone(&instance))));
 

@@ -215,7 +215,7 @@ impl Target {
         !matches!(self.0, Place::WithoutDeadline(_))
     }
 
-    fn parts(&self) -> (&Space, &str) {
+    pub(super) fn parts(&self) -> (&Space, &str) {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 (&address.context().space, address.key())
@@ -309,7 +309,7 @@ impl<A: Referable> Ref<A> {
         Self { methods: target.into() }
     }
 
-    fn target(&self) -> &Target {
+    pub(crate) fn target(&self) -> &Target {
         self.methods.as_ref()
     }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::address::{Routing, Space};
 use super::local::ChildInstance;
 use super::locator::{Locator, Namespace};
+use super::reference::Target;
 use super::router::Router;
 use crate::node::Node;
 use crate::node::registry::Candidacy;
@@ -48,6 +49,23 @@ impl Reservation {
 
     pub(crate) const fn address(&self) -> &ChildAddress {
         &self.address
+    }
+
+    /// Whether a `Ref` leads to this address.
+    pub(crate) fn is_for(&self, target: &Target) -> bool {
+        let (space, key) = target.parts();
+        let own = self.node.instance();
+        match &self.address {
+            ChildAddress::LocalName(name) => {
+                name == key && *space == Space::LocalNames(own.clone())
+            }
+            ChildAddress::ClusterName(name) => {
+                name == key && *space == Space::Cluster(singletons())
+            }
+            ChildAddress::Ref(child) => {
+                matches!(space, Space::Private(node, number) if *number == child.number && node == own)
+            }
+        }
     }
 
     pub(crate) const fn is_held(&self) -> bool {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::reports::Reports;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
@@ -16,7 +17,7 @@ use crate::routing::reservation::{ChildAddress, Reservation};
 #[derive(Debug)]
 pub(super) struct Branch {
     node: Node,
-    supervisor: AnyPid,
+    pub(super) reports: Reports,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
@@ -46,18 +47,24 @@ pub(super) struct Left {
 struct Branches(Mutex<OrdMap<u64, Weak<Branch>>>);
 
 impl Branch {
-    pub(super) fn new(node: &Node, supervisor: AnyPid) -> Arc<Self> {
+    pub(super) fn new(node: &Node, reports: Reports) -> Arc<Self> {
         let branches = node.extension(Branches::default);
         let branch = Arc::new(Self {
             node: node.clone(),
-            above: branches.above(node, supervisor.clone()),
-            supervisor,
+            above: branches.above(node, reports.supervisor().clone()),
+            reports,
             left: Mutex::default(),
             leaving: Mutex::default(),
             has_given_up: AtomicBool::new(false),
         });
-        branches.0.lock().insert(branch.supervisor.serial(), Arc::downgrade(&branch));
+        branches.0.lock().insert(branch.reports.supervisor().serial(), Arc::downgrade(&branch));
         branch
+    }
+
+    /// Returns the branch of a local supervisor.
+    pub(super) fn of(node: &Node, supervisor: &AnyPid) -> Option<Arc<Self>> {
+        let branches = node.find_extension::<Branches>().filter(|_| supervisor.is_local())?;
+        branches.0.lock().get(&supervisor.serial())?.upgrade()
     }
 
     pub(super) fn take_left(&self) -> Vec<Left> {
@@ -83,7 +90,7 @@ impl Branch {
     /// The supervisor above, if its child exits together with this supervisor.
     fn heir(&self) -> Option<&Above> {
         self.above.as_ref().filter(|Above { child, .. }| {
-            *child == self.supervisor
+            child == self.reports.supervisor()
                 || self.node.cell_of(child).is_none_or(|cell| cell.core().is_exiting())
         })
     }
@@ -106,7 +113,7 @@ impl Branches {
 impl Drop for Branch {
     fn drop(&mut self) {
         if let Some(branches) = self.node.find_extension::<Branches>() {
-            branches.0.lock().remove(&self.supervisor.serial());
+            branches.0.lock().remove(&self.reports.supervisor().serial());
         }
 
         let mut reservations = std::mem::take(self.leaving.get_mut());

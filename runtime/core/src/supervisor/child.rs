@@ -65,6 +65,7 @@ pub struct ChildSpec {
     pub(super) restart: Restart,
     pub(super) shutdown: Shutdown,
     pub(super) significant: bool,
+    pub(super) may_start_pending: bool,
     pub(super) backoff: Option<Box<Backoff>>,
     pub(super) handover: bool,
     pub(super) type_name: Cow<'static, str>,
@@ -159,6 +160,7 @@ impl ChildSpec {
             restart: Restart::Permanent,
             shutdown: Shutdown::After(SHUTDOWN_DEFAULT),
             significant: false,
+            may_start_pending: false,
             backoff: None,
             handover: false,
             type_name,
@@ -174,7 +176,7 @@ impl ChildSpec {
         }
     }
 
-    /// Sets the id that distinguishes the child from its siblings. Under a dynamic supervisor it has no effect.
+    /// Sets the id that distinguishes the child from its siblings. Under a dynamic supervisor it need not be unique.
     #[must_use]
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.id = id.into();
@@ -215,7 +217,7 @@ impl ChildSpec {
 
     /// Makes the child trigger the supervisor's [`AutoShutdown`](crate::AutoShutdown) when it exits by itself and is
     /// not restarted. This is refused for a permanent child, and under `AutoShutdown::Never`. Modelled on OTP's
-    /// `significant`.
+    /// `significant`. The exit of such an [owned child](crate::Cx::start_child) stops its owner instead.
     #[must_use]
     pub fn significant(mut self) -> Self {
         self.significant = true;
@@ -223,10 +225,24 @@ impl ChildSpec {
     }
 
     /// Delays each restart of the child, with exponential backoff. Under the default intensity, the supervisor then outlasts
-    /// any number of failed restarts, such as those during the outage of a database that `init` connects to.
+    /// any number of its crashes and failed restarts, which the node reports as `ChildKeepsFailing` and `ChildPending`.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = Some(Box::new(backoff));
+        self
+    }
+
+    /// Leaves the child *pending* if its first start fails, so that a service can boot while its database is down.
+    ///
+    /// The supervisor retries the start with the child's backoff, or after 100 ms to 2 s, and casts through a [`Ref`] wait
+    /// for it. An `intensity` that you have set counts the failed retries. Under `one_for_all` and `rest_for_one`, the
+    /// children that restart with this one wait too.
+    ///
+    /// For a pending child, `start_child` returns a pid that no actor has, and that serves only for `terminate_pid`. A child
+    /// from [`spec_once`] cannot be retried, and is removed. The spec cannot be sent to a supervisor on another node.
+    #[must_use]
+    pub fn may_start_pending(mut self) -> Self {
+        self.may_start_pending = true;
         self
     }
 
@@ -283,7 +299,7 @@ impl ChildSpec {
     ///
     /// The restart policy applies to the whole cluster. A transient singleton that has finished, or a temporary one that has
     /// exited, does not start on another node while any supervisor that knows of this is running. `restart_child` starts it
-    /// again. A temporary singleton has no standbys: a supervisor that finds it running elsewhere leaves it out.
+    /// again, with its standbys. A temporary singleton has none: a supervisor that finds it running elsewhere leaves it out.
     #[doc(alias("singleton", "leader election"))]
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
@@ -419,7 +435,9 @@ impl ChildSpec {
             hands_over_elsewhere: self.handover && self.is_placed(),
             has_cluster_name: self.name_in_cluster().is_some(),
             backoff: self.backoff.clone(),
+            pending_pid: None,
             outlasts_failed_starts: self.is_placed()
+                || self.may_start_pending
                 || self.backoff.is_some()
                 || self.names.cluster.is_some(),
             start_timeout: self.start_timeout,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Supervisor;
 use super::adopted::ChildRecord;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, ChildStatus};
+use crate::proto::supervision::{Child, ChildSelector, ChildStatus};
 
 /// A description of one child of a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +60,18 @@ impl Supervisor {
         let children = self.state.children().iter();
         let infos = children.filter_map(|(key, child)| Some(info(child, self.records.get(&key)?)));
         infos.collect()
+    }
+
+    /// A dynamic child is known by its pid, so the id of its spec selects it only while it has no pid.
+    pub(super) fn select_by_id(&self, id: String) -> ChildSelector {
+        let dynamic =
+            self.state.children().iter().take_while(|(_, child)| child.rules.id.is_none());
+        let mut waiting =
+            dynamic.filter(|(_, child)| child.status.pid().is_none()).map(|(key, _)| key);
+        match waiting.find(|key| self.id_of(*key) == Some(&id)) {
+            Some(key) => ChildSelector::Found { key, label: id },
+            None => ChildSelector::Id(id),
+        }
     }
 
     pub(super) fn counts(&self) -> ChildCounts {

@@ -48,7 +48,8 @@ impl Supervisor {
         // A child that registers its cluster name itself fails in `init` while it is a standby.
         let is_standby = record.spec.name_in_cluster().is_none()
             && self.state.children().get(key).is_some_and(|child| child.is_standby());
-        if is_taken || is_standby || (self.state.is_requested(key) && panic.is_none()) {
+        let tells_caller = self.state.is_requested(key) && !record.spec.may_start_pending;
+        if is_taken || is_standby || (tells_caller && panic.is_none()) {
             tracing::debug!(%node, %supervisor, child, %error, "child did not start");
             return None;
         }

@@ -25,7 +25,7 @@ impl<A: Actor> Cx<A> {
     /// so that its `terminate` can run.
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
-    /// more than three restarts in five seconds, all of them are stopped, and this actor exits with an error.
+    /// more restarts than [`Cx::children_intensity`] allows, all of them are stopped, and this actor exits with an error.
     ///
     /// This actor handles no message while it awaits the start, so the child's `init` must not call it: the node would
     /// report a deadlock, and the start would fail at its timeout with an error that names the cycle. If a child calls its
@@ -52,7 +52,8 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Like [`Cx::child`], for any spec: one from [`spec_once`](crate::spec_once) or [`spec_on`](crate::spec_on), or a whole
-    /// supervisor. Returns the pid of the first instance.
+    /// supervisor. Returns the pid of the first instance. If a [significant](ChildSpec::significant) child exits by itself and
+    /// is not restarted, this actor stops too: with the same reason after `Normal` or `Shutdown`, and otherwise with an error.
     ///
     /// When this actor exits, the children of such a supervisor also handle their queued messages. Put large numbers of
     /// independent children under a [dynamic](Supervisor::dynamic) one, which stops them concurrently.
@@ -88,13 +89,4 @@ pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
         node.stop(&pid, ExitReason::Shutdown);
     }
-}
-
-/// Stops the owner of a supervisor that has given up, with an error, so that its own supervisor restarts it.
-pub(super) fn fail_owner(cx: &Cx<Supervisor>) {
-    let Some(owner) = cx.cell().core().parent().cloned() else { return };
-    // Through the link, the owner would exit with `Shutdown` and without its `terminate`, or not at all if it traps exits.
-    cx.unlink(&owner);
-    let why = "the children that this actor owns needed more than three restarts in five seconds: the log shows why each of them exited";
-    cx.node().stop(&owner, ExitReason::error(why));
 }

@@ -14,7 +14,7 @@ use crate::node::journal::Topic;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{
-    ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
+    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, StopInput,
 };
 
 /// The event that the supervisor's alarm has fired.
@@ -34,6 +34,11 @@ pub(super) fn record_in_journal(
 }
 
 impl Supervisor {
+    pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
+        let pending_pid = spec.may_start_pending.then(|| cx.node().unused_pid());
+        ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
+    }
+
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
@@ -61,6 +66,7 @@ impl Supervisor {
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let about = self.state.child_of(&input);
         self.inherit_reservations(&input);
+        self.note_planned_stop(about, &input);
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
         // Do this before performing the outputs, so that the next placement does not count this child.
@@ -99,6 +105,7 @@ impl Supervisor {
                     self.turns.note_changed(key);
                     self.start_standby_if_due(key, cx);
                 }
+                Report::Finished { pid, name } => self.on_finished(pid, &name, cx),
                 Report::FinishedElsewhere(key) => {
                     self.handle_input(Input::FinishedElsewhere { key }, cx);
                 }
@@ -180,8 +187,7 @@ impl Supervisor {
             // `handle_input` has announced this already.
             Output::Finished { .. } => {}
             Output::Forget { key } => {
-                // Only the initial children are few enough to remember.
-                if key.0 > self.initial_len || !self.has_finished(key) {
+                if !self.has_finished(key) {
                     self.withdraw(key);
                 }
                 self.release_assignment(key);
@@ -189,6 +195,7 @@ impl Supervisor {
                     self.cancel_reservations(key, &mut record);
                     record.discard(cx.pid().any());
                 }
+                self.withdraw_if_finish_is_known(key, cx.node());
             }
             Output::Answer { request_id, answer } => {
                 if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
@@ -203,13 +210,7 @@ impl Supervisor {
                     if let Some(cell) = cx.node().cell_of(supervisor.any()) {
                         report_interrupted(cell.core());
                     }
-                    tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-                    record_in_journal(
-                        supervisor.any(),
-                        "GaveUp",
-                        "",
-                        &"the children needed more restarts than allowed by `intensity`",
-                    );
+                    self.log_giving_up();
                 }
                 if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
                     tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
@@ -222,7 +223,7 @@ impl Supervisor {
         }
     }
 
-    fn is_active(&self, key: ChildKey) -> bool {
+    pub(super) fn is_active(&self, key: ChildKey) -> bool {
         self.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 

@@ -34,6 +34,8 @@ pub(super) enum Report {
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
+    /// A local singleton has finished, and is about to release its name. This may precede the report of its start.
+    Finished { pid: AnyPid, name: Arc<str> },
     /// Another supervisor has announced that the singleton has finished.
     FinishedElsewhere(ChildKey),
 }

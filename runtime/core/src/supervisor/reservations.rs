@@ -5,7 +5,8 @@ use super::adopted::ChildRecord;
 use super::child::ChildSpec;
 use crate::node::Node;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, ChildStatus, Input};
+use crate::proto::supervision::{ChildKey, ChildStatus, Input, Request};
+use crate::routing::reference::Target;
 use crate::routing::reservation::{ChildAddress, Reservation};
 
 /// The reservations that a supervisor has for one child.
@@ -37,6 +38,14 @@ impl ChildRecord {
             .take()
             .into_iter()
             .flat_map(|all| all.own.into_iter().chain(all.inherited))
+    }
+
+    /// Whether a `Ref` leads to this child.
+    pub(super) fn is_at(&self, target: &Target) -> bool {
+        self.reservations
+            .iter()
+            .flat_map(|all| &all.own)
+            .any(|reservation| reservation.is_for(target))
     }
 
     pub(super) fn has_inherited(&self) -> bool {
@@ -74,6 +83,19 @@ impl Supervisor {
         }
     }
 
+    /// A branch that is stopped on purpose may be started again, so its casts keep their time even if it had given up.
+    pub(super) fn note_planned_stop(&mut self, about: Option<ChildKey>, input: &Input) {
+        let Some(key) = about else { return };
+        let all = self.records.get_mut(&key).and_then(|record| record.reservations.as_mut());
+        let Some((all, child)) = all.zip(self.state.children().get(key)) else { return };
+
+        if matches!(input, Input::Requested(_, Request::Terminate(_)))
+            || matches!(child.status, ChildStatus::Stopping { .. })
+        {
+            all.has_given_up = false;
+        }
+    }
+
     /// Updates all reservations. A supervisor that is exiting leaves them as they are, because it may be restarted.
     pub(super) fn update_all_reservations(&mut self, node: &Node) {
         if self.state.is_shutting_down() {
@@ -107,7 +129,7 @@ impl Supervisor {
     pub(super) fn cancel_reservations(&self, key: ChildKey, record: &mut ChildRecord) {
         if self.state.is_shutting_down() {
             self.branch.leave(record.take_reservations());
-        } else if record.has_started || key.0 <= self.initial_len {
+        } else if record.has_started || record.spec.may_start_pending || key.0 <= self.initial_len {
             record.take_reservations().for_each(Reservation::cancel);
         }
     }

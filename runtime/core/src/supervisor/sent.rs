@@ -46,7 +46,10 @@ impl ChildSpec {
             Some(Placement::Spread) => SentPlacement::Spread,
             Some(Placement::Choose(_)) | None => return Err(StartChildError::StaysHere),
         };
-        let encode = self.encode.as_ref().filter(|_| self.on_conflict == OnConflict::Exit);
+        let encode = self
+            .encode
+            .as_ref()
+            .filter(|_| self.on_conflict == OnConflict::Exit && !self.may_start_pending);
         let encode = encode.ok_or(StartChildError::StaysHere)?;
         let (name, group) = self.names.encode().ok_or(StartChildError::StaysHere)?;
         Ok(SentSpec {

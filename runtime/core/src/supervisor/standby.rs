@@ -17,6 +17,8 @@ pub(super) struct WatchedName {
     pub(super) candidacy: Box<dyn Candidacy>,
     /// The last owner that was seen.
     owner: Option<AnyPid>,
+    /// The latest instance of the supervisor's own child.
+    pub(super) instance: Option<AnyPid>,
     /// Whether the supervisor announces that the singleton has finished, instead of standing for its name.
     pub(super) is_finished: bool,
     /// Whether the child's last exit was a `Shutdown` that left its work unfinished.
@@ -53,11 +55,8 @@ impl Supervisor {
                 let why = format_args!("a supervisor has started the singleton on {}", pid.node());
                 cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
             }
-            if self.has_finished(key) {
-                self.withdraw(key);
-            }
             self.become_candidate(key, cx);
-            self.turns.note_started(key);
+            self.note_run(key, pid);
         } else if is_taken {
             if self.become_candidate(key, cx) && self.state.must_wait_for_turn(key) {
                 let node = cx.node().name();
@@ -98,7 +97,7 @@ impl Supervisor {
             true => self.watched_names.keys().copied().collect(),
             false => about.into_iter().collect(),
         };
-        keys.retain(|key| !self.state.wants(*key) && !self.has_finished(*key));
+        keys.retain(|key| !self.state.wants(*key) && !self.owes_outcome(*key));
         for key in keys {
             self.withdraw(key);
         }
@@ -119,14 +118,14 @@ impl Supervisor {
     /// turn to start the child.
     pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
         if self.has_finished(key) {
-            self.withdraw_if_started_again(key, cx);
+            self.check_finished_name(key, cx);
             return false;
         }
         let Some(sight) = cx.node().registry().and_then(|names| self.observe_name(key, names, cx))
         else {
             return false;
         };
-        if cx.node().is_leaving() {
+        if cx.node().is_leaving() && !self.owes_outcome(key) {
             self.withdraw(key);
             return false;
         }
@@ -186,7 +185,7 @@ impl Supervisor {
     }
 
     /// Makes the supervisor a candidate for a child's cluster name. Returns whether it has become a new candidate.
-    fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+    pub(super) fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
         let is_new = |_: &String| !self.watched_names.contains_key(&key) && !cx.node().is_leaving();
         let name = self.cluster_name_of(key).filter(is_new);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return false };
@@ -200,6 +199,7 @@ impl Supervisor {
             name,
             candidacy,
             owner: None,
+            instance: None,
             is_finished: false,
             was_interrupted: false,
         };

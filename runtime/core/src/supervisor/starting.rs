@@ -170,17 +170,20 @@ impl Supervisor {
 
     fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
         let reporter = self.reports.reporter(key);
+        let runs_once = self.can_finish(key)
+            && (self.state.is_initializing() || self.state.must_wait_for_turn(key));
         let Some(record) = self.records.get_mut(&key) else { return };
         let restarted_id = self.state.is_restarting(key).then(|| record.spec.id.clone());
         let lost = record.lost_instance();
         let is_local = lost.is_none() && target.as_ref().is_none_or(|it| it == cx.node().name());
-        let child_start = ChildStart {
+        let mut child_start = ChildStart {
             node: cx.node().clone(),
             target: target.clone(),
             options: record.spec.options(cx.pid().into(), record.slot.as_ref().map(Slot::lend)),
             is_restart: restarted_id.is_some()
                 || (self.rules.is_restart && self.state.is_initializing()),
         };
+        child_start.options.runs_once = runs_once;
         if let Some(node) = target {
             self.placements.add(node.clone());
             let session = session_with(cx.node(), &node);

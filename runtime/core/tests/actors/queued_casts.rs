@@ -204,6 +204,25 @@ async fn casts_outlast_the_termination_and_restart_of_a_branch() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn casts_outlast_the_termination_of_a_branch_that_has_given_up() {
+    for shop in Shop::all() {
+        let branch = Supervisor::one_for_one().child(shop.child.clone());
+        let root = Supervisor::one_for_one().child(patient(branch.into_child("branch")));
+        let root = root.start(&shop.node).await.unwrap();
+        let producer = shop.begin(Outage::Fails).await;
+        sleep(2 * SECOND).await;
+
+        root.terminate_child("branch".into()).await.unwrap().unwrap();
+        sleep(2 * SECOND).await;
+        *shop.database.outage.lock() = None;
+        root.restart_child("branch".into()).await.unwrap().unwrap();
+
+        producer.await.unwrap().unwrap();
+        assert_eq!(shop.orders.count().await, Ok(1000));
+    }
+}
+
 struct Greeter(u32);
 
 #[actor(crate = starlings_runtime)]

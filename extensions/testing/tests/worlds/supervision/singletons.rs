@@ -8,7 +8,10 @@ use tokio::time::sleep;
 use super::host;
 use super::part::{Helper, Ledger, PartMethods as _};
 
-async fn start_on_each(nodes: &[Node], child: &ChildSpec) -> Fallible<Vec<Pid<Supervisor>>> {
+pub(super) async fn start_on_each(
+    nodes: &[Node],
+    child: &ChildSpec,
+) -> Fallible<Vec<Pid<Supervisor>>> {
     let mut supervisors = Vec::new();
     for node in nodes {
         node.ready().await;

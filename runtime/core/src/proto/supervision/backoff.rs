@@ -12,7 +12,7 @@ use crate::proto::splitmix::splitmix64;
 ///
 /// The delay starts at `base`, and doubles with each consecutive failure, up to `max`.
 ///
-/// A delayed restart counts towards the supervisor's restart intensity as soon as it is scheduled. Under `OneForAll`
+/// A delayed restart counts only towards an `intensity` that you have set, as soon as it is scheduled. Under `OneForAll`
 /// and `RestForOne`, the other children are stopped immediately, and started after the delay. OTP's supervisors have no
 /// equivalent.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

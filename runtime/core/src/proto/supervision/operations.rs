@@ -105,6 +105,7 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
+        self.children.set_last_pid(key, &pid);
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
@@ -150,12 +151,19 @@ impl State {
         let is_grouped = self.rules.strategy.is_grouped();
         let Some(operation) = self.tracks.operation_mut(track) else { return };
         let Some(child) = self.children.get_mut(key) else { return };
-        if operation.purpose.request_id().is_none() {
+
+        let is_first = matches!(operation.purpose, Purpose::Init | Purpose::Add(_));
+        let pending_pid = if is_first { child.pid_if_starts_pending(&error) } else { None };
+        if pending_pid.is_some() {
+            child.note_start_failure(&error);
+            child.is_pending = true;
+        } else if operation.purpose.request_id().is_none() {
             child.note_start_failure(&error);
             if self.rules.is_restart || !matches!(operation.purpose, Purpose::Init) {
                 child.note_failed_restart(&error, self.rules.counts_failed_starts);
             }
         }
+
         match operation.purpose {
             Purpose::Init if !(child.is_standby() || child.is_pending) => {
                 let why = format_args!("the child {:?} did not start: {error}", child.label());
@@ -167,12 +175,16 @@ impl State {
                 }
                 return;
             }
-            Purpose::Add(_) => {
+            Purpose::Add(_) if pending_pid.is_none() => {
                 self.answer(track, Answer::Failed(error), outbox);
                 self.forget(key, outbox);
             }
             Purpose::StartAgain(_) => self.answer(track, Answer::Failed(error), outbox),
-            Purpose::Init | Purpose::Restart | Purpose::Delay(..) | Purpose::Terminate(_) => {
+            Purpose::Init
+            | Purpose::Add(_)
+            | Purpose::Restart
+            | Purpose::Delay(..)
+            | Purpose::Terminate(_) => {
                 // During initialization, later children wait for this one only if they are in its restart group.
                 if is_grouped || !matches!(operation.purpose, Purpose::Init) {
                     operation.starts.clear();
@@ -180,6 +192,10 @@ impl State {
                 self.children.set_status(key, ChildStatus::Retrying);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));
+                if let Some(pid) = pending_pid {
+                    self.children.set_last_pid(key, &pid);
+                    self.answer(track, Answer::Started(pid), outbox);
+                }
             }
         }
         self.advance(now, track, outbox);
@@ -245,9 +261,11 @@ impl State {
 
     pub(super) fn track_for(&self, work: &Work) -> TrackKey {
         let key = match work {
-            Work::Exited(key, _) | Work::Retry(key) | Work::Due(key, _) | Work::Finish(key) => {
-                Some(*key)
-            }
+            Work::Exited(key, _)
+            | Work::Retry(key)
+            | Work::Due(key, _)
+            | Work::Finish(key)
+            | Work::Resume(key) => Some(*key),
             Work::Request(_, Request::Add(key, rules)) => {
                 let same_id = rules.id.as_deref().and_then(|id| self.children.by_id(id));
                 Some(same_id.unwrap_or(*key))
@@ -264,6 +282,9 @@ impl State {
         match selector {
             ChildSelector::Id(id) => self.children.by_id(id),
             ChildSelector::Pid(pid) => self.children.by_pid(pid),
+            ChildSelector::Found { key, .. } => {
+                (self.children.get(*key)?.status != ChildStatus::Stopped).then_some(*key)
+            }
         }
     }
 }

@@ -20,12 +20,18 @@ impl State {
         &mut self,
         now: Duration,
         request_id: RequestId,
-        request: Request,
+        mut request: Request,
         outbox: &mut Outbox,
     ) {
         if self.phase.is_shutting_down() {
             return refuse(request_id, &request, ChildError::Ending, outbox);
         }
+        if let Request::Terminate(ChildSelector::Pid(pid)) = &request
+            && let Some(key) = self.children.by_last_pid(pid)
+        {
+            request = Request::Terminate(ChildSelector::Found { key, label: pid.to_string() });
+        }
+
         let sequence = self.tracks.next_sequence();
         let work = Work::Request(request_id, request);
         let Work::Request(_, request) = &work else { return };
@@ -65,7 +71,9 @@ impl State {
                 .map(|()| Accepted::Start(*key, Purpose::Add(request_id))),
             Request::Terminate(selector) => {
                 let missing = || match selector {
-                    ChildSelector::Id(id) => ChildError::NotFound(id.clone()),
+                    ChildSelector::Id(label) | ChildSelector::Found { label, .. } => {
+                        ChildError::NotFound(label.clone())
+                    }
                     ChildSelector::Pid(pid) => ChildError::NotFound(pid.to_string()),
                 };
                 self.find(selector).ok_or_else(missing).map(Accepted::Stop)

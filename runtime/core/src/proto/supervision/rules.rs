@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::backoff::Backoff;
 use crate::ordered::OrdSet;
+use crate::pid::AnyPid;
 
 /// Whether a supervisor restarts a child that has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +105,8 @@ pub(crate) struct ChildRules {
     /// Whether a failed restart makes the child pending under the default intensity. That is so for a child that has a
     /// placement, a backoff or a cluster name.
     pub(crate) outlasts_failed_starts: bool,
+    /// Set if a failed first start leaves the child pending. No actor has this pid, which identifies the child meanwhile.
+    pub(crate) pending_pid: Option<AnyPid>,
     /// How long the child's first start waits for a node.
     pub(crate) start_timeout: Duration,
 }
@@ -116,7 +119,7 @@ pub(super) const NAMELESS: &str = "without an id";
 pub(crate) struct Rules {
     pub(crate) strategy: Strategy,
     pub(crate) intensity: Intensity,
-    /// Whether the program has set the intensity, which then counts the failed starts of all children.
+    /// Whether the program has set the intensity, which then counts the failed starts and crashes of all children.
     pub(crate) counts_failed_starts: bool,
     /// Whether the supervisor replaces an earlier instance. An initial child that cannot start may then become pending.
     pub(crate) is_restart: bool,
@@ -132,6 +135,11 @@ impl Rules {
     /// those that started before it.
     pub(super) fn stops_concurrently(&self) -> bool {
         self.strategy == Strategy::Dynamic && !self.is_owned
+    }
+
+    pub(crate) fn set_intensity(&mut self, intensity: Intensity) {
+        self.intensity = intensity;
+        self.counts_failed_starts = true;
     }
 
     pub(crate) fn check(&self) -> Result<(), SpecError> {
@@ -161,7 +169,7 @@ impl Rules {
     /// Validates one child against the supervisor's settings, without regard to its siblings.
     pub(crate) fn check_child(&self, child: &ChildRules) -> Result<(), SpecError> {
         let name = || child.id.as_deref().unwrap_or(NAMELESS).to_owned();
-        if child.significant && self.auto_shutdown == AutoShutdown::Never {
+        if child.significant && self.auto_shutdown == AutoShutdown::Never && !self.is_owned {
             return Err(SpecError::SignificantUnderNever(name()));
         }
         if child.significant && child.restart == Restart::Permanent {

@@ -81,11 +81,20 @@ impl State {
         }
     }
 
+    /// Makes a finished singleton a standby again, unless it has been terminated since.
+    pub(super) fn resume_standby(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
+        if let Some(child) = self.children.get_mut(key).filter(|child| child.is_finished) {
+            child.standby_attempts = Some(0);
+            self.restart(now, key, outbox);
+        }
+    }
+
     /// Treats a child that waits to start as if it had finished here.
     pub(super) fn finish_standby(&mut self, key: ChildKey, outbox: &mut Outbox) {
         let Some(child) = self.children.get_mut(key) else { return };
         if matches!(child.status, ChildStatus::Retrying | ChildStatus::Waiting { .. }) {
             child.standby_attempts = None;
+            child.is_drained = false;
             self.retire(key, outbox);
         }
     }

@@ -38,6 +38,12 @@ pub(crate) enum Request {
 pub(crate) enum ChildSelector {
     Id(String),
     Pid(AnyPid),
+    /// A child that was found when the request arrived, and may get a new pid while the request waits.
+    Found {
+        key: ChildKey,
+        /// How the caller has referred to the child.
+        label: String,
+    },
 }
 
 /// Identifies a track: `Some` for the track of one child, and `None` for the track that all children share.
@@ -53,6 +59,8 @@ pub(super) enum Work {
     Due(ChildKey, Duration),
     /// The singleton has finished under another supervisor.
     Finish(ChildKey),
+    /// The singleton runs again under another supervisor.
+    Resume(ChildKey),
     Request(RequestId, Request),
 }
 

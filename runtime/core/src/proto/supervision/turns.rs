@@ -159,6 +159,29 @@ impl<K: Ord + Copy> Turns<K> {
         }
     }
 
+    /// Records that the singleton has finished, and schedules one more check of its name.
+    pub(crate) fn note_finished(&mut self, now: Duration, key: K) {
+        self.leave(key);
+        self.enter(now, key);
+        self.schedule_check(key, Some(now + NEW_CANDIDATE_WAIT));
+    }
+
+    /// Like [`Turns::look`], for a singleton that has finished. Returns whether it has been started again.
+    ///
+    /// An owner that is seen just after the finish may have started at the same time, and may have finished too. If both
+    /// supervisors took back their announcements, the singleton would run once more.
+    pub(crate) fn look_after_finish(&mut self, now: Duration, key: K, sight: Sight) -> bool {
+        let Some(turn) = self.turns.get(&key) else { return false };
+        let check_at = match sight {
+            Sight::Taken if turn.not_before <= now => return true,
+            Sight::Taken => Some(turn.not_before),
+            Sight::InDoubt => Some(now + IN_DOUBT_CHECK_INTERVAL),
+            Sight::Own | Sight::Displaced | Sight::Free { .. } => None,
+        };
+        self.schedule_check(key, check_at);
+        false
+    }
+
     /// Records that the child failed to start. The supervisor moves behind the other candidates, and backs off.
     pub fn note_failed(&mut self, now: Duration, key: K) {
         self.note_failed_with(now, key, None);

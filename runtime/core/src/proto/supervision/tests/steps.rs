@@ -26,6 +26,7 @@ pub(super) fn child(id: &str, restart: Restart) -> ChildRules {
         has_cluster_name: false,
         backoff: None,
         outlasts_failed_starts: false,
+        pending_pid: None,
         start_timeout: Duration::ZERO,
     }
 }

@@ -70,13 +70,22 @@ struct Child {
     asked: u64,
     state: ChildState,
     setbacks: Setbacks,
+    /// The instances that have started.
+    instances: Vec<Attempt>,
     /// The number of restarts since the child lost a cluster name, until a start succeeds.
     standby: Option<u32>,
 }
 
 impl Child {
     fn new(spec: Spec, asked: u64) -> Self {
-        Self { spec, asked, state: ChildState::Down, setbacks: Setbacks::default(), standby: None }
+        Self {
+            spec,
+            asked,
+            state: ChildState::Down,
+            setbacks: Setbacks::default(),
+            instances: Vec::new(),
+            standby: None,
+        }
     }
 }
 
@@ -230,7 +239,8 @@ impl<'a> Independent<'a> {
             self.report.answers.insert(request, Answered::Busy);
             return Ok(());
         }
-        if let (Asked::Terminate(_), ChildState::Starting(attempt, _)) = (asked, self.state(name))
+        if let (Asked::Terminate(_) | Asked::TerminatePid(..), ChildState::Starting(attempt, _)) =
+            (asked, self.state(name))
             && self.begun
         {
             self.report.ops.push(Op::Cancel(name, attempt));
@@ -259,7 +269,7 @@ impl<'a> Independent<'a> {
         Ok(())
     }
 
-    /// Answers the requests that name the pid of an exited instance, which need not wait for the next instance.
+    /// Answers the requests that name a pid of a stopped or removed child, which need not wait for the next instance.
     fn answer_for_the_gone(&mut self, name: Name) {
         let waiting = self.mailboxes.remove(&name).unwrap_or_default();
         let (gone, waiting) = waiting.into_iter().partition(
@@ -274,10 +284,13 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// Whether the request names an id, or the pid of the child's current instance.
+    /// Whether the request names an id, or a pid of a child that is not stopped.
     fn is_known(&self, asked: Asked) -> bool {
         let Asked::TerminatePid(name, attempt) = asked else { return true };
-        self.state(name).is_of(attempt)
+        let child = self.children.iter().find(|child| child.spec.name == name);
+        child.is_some_and(|child| {
+            child.state != ChildState::Down && child.instances.contains(&attempt)
+        })
     }
 
     fn handle(&mut self, name: Name, message: Message) -> Go {

@@ -34,13 +34,21 @@ struct Child {
     spec: Spec,
     pid: Pid,
     setbacks: Setbacks,
+    /// The instances that have started.
+    instances: Vec<Attempt>,
     /// The number of starts since the child lost a cluster name, until one succeeds.
     standby: Option<u32>,
 }
 
 impl Child {
     fn new(spec: Spec) -> Self {
-        Self { spec, pid: Pid::Undefined, setbacks: Setbacks::default(), standby: None }
+        Self {
+            spec,
+            pid: Pid::Undefined,
+            setbacks: Setbacks::default(),
+            instances: Vec::new(),
+            standby: None,
+        }
     }
 }
 
@@ -240,6 +248,7 @@ impl<'a> Otp<'a> {
         };
         if outcome == Outcome::Up {
             self.set_pid(name, Pid::Up(attempt, self.now));
+            self.find(name).into_iter().for_each(|child| child.instances.push(attempt));
             self.find(name)
                 .into_iter()
                 .for_each(|child| (child.standby, child.setbacks.is_pending) = (None, false));
@@ -274,8 +283,9 @@ impl<'a> Otp<'a> {
             self.report.answers.insert(request, Answered::Busy);
             return;
         }
-        if let (Asked::Terminate(name), Some((starts, Left::Starting(attempt)))) = (asked, self.at)
-            && name == starts
+        if let Some((name, Left::Starting(attempt))) = self.at
+            && (asked == Asked::Terminate(name)
+                || matches!(asked, Asked::TerminatePid(of, instance) if of == name && self.has_had(name, instance)))
             && self.begun
         {
             self.report.ops.push(Op::Cancel(name, attempt));
@@ -294,6 +304,10 @@ impl<'a> Otp<'a> {
 
     fn find(&mut self, name: Name) -> Option<&mut Child> {
         self.children.iter_mut().find(|child| child.spec.name == name)
+    }
+
+    fn has_had(&mut self, name: Name, instance: Attempt) -> bool {
+        self.find(name).is_some_and(|child| child.instances.contains(&instance))
     }
 
     fn set_pid(&mut self, name: Name, pid: Pid) {

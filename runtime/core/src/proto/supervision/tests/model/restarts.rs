@@ -39,6 +39,11 @@ impl Setbacks {
         }
     }
 
+    /// Whether the next restart does not count towards the intensity.
+    pub(super) fn is_exempt(&self, setup: &Setup, spec: &Spec) -> bool {
+        self.is_pending || (spec.backoff.is_some() && !setup.counts_failed_starts)
+    }
+
     /// Returns `None` if the child is restarted at once.
     pub(super) fn delay(&mut self, spec: &Spec) -> Option<Duration> {
         let (base, max) = match spec.backoff {
@@ -82,9 +87,9 @@ impl<'a> Restarts<'a> {
         *attempt
     }
 
-    /// Counts a restart, unless the child is pending. Returns whether the intensity is exceeded.
-    pub(super) fn is_too_often(&mut self, now: Duration, is_pending: bool) -> bool {
-        if is_pending {
+    /// Counts a restart, unless it is exempt. Returns whether the intensity is exceeded.
+    pub(super) fn is_too_often(&mut self, now: Duration, is_exempt: bool) -> bool {
+        if is_exempt {
             self.pending += 1;
             return false;
         }

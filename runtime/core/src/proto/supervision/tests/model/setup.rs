@@ -141,6 +141,7 @@ pub(super) fn rules(spec: &Spec, strategy: Strategy) -> ChildRules {
         has_cluster_name: true,
         backoff: spec.backoff.map(Box::new),
         outlasts_failed_starts: spec.outlasts_failed_starts,
+        pending_pid: None,
         start_timeout: Duration::ZERO,
     }
 }

@@ -11,13 +11,13 @@ impl Independent<'_> {
         let is_there = self.find(name).is_some();
         match (asked, self.state(name)) {
             (Asked::Add(_), _) => self.add(request, name),
-            (Asked::TerminatePid(_, attempt), ChildState::Up(up, _)) if up == attempt => {
+            _ if !is_there || !self.is_known(asked) => Some(Answered::NotFound),
+            (Asked::Terminate(_) | Asked::TerminatePid(..), ChildState::Up(up, _)) => {
                 self.terminate(request, name, Some(up))
             }
-            (Asked::TerminatePid(..), _) => Some(Answered::NotFound),
-            _ if !is_there => Some(Answered::NotFound),
-            (Asked::Terminate(_), ChildState::Up(up, _)) => self.terminate(request, name, Some(up)),
-            (Asked::Terminate(_), _) => self.terminate(request, name, None),
+            (Asked::Terminate(_) | Asked::TerminatePid(..), _) => {
+                self.terminate(request, name, None)
+            }
             (_, ChildState::Up(..) | ChildState::Starting(..) | ChildState::Stopping(..)) => {
                 Some(Answered::Running)
             }

@@ -46,8 +46,10 @@ impl Independent<'_> {
             self.restarts.standby += 1;
             return Ok(());
         }
-        let is_pending = self.find(name).is_some_and(|child| child.setbacks.is_pending);
-        if self.restarts.is_too_often(now, is_pending) {
+        let setup = self.setup;
+        let is_exempt =
+            self.find(name).is_some_and(|child| child.setbacks.is_exempt(setup, &child.spec));
+        if self.restarts.is_too_often(now, is_exempt) {
             self.put_down(name);
             return Err(Stop::For(ExitCause::Intensity));
         }
@@ -76,6 +78,7 @@ impl Independent<'_> {
         match outcome {
             Outcome::Up => {
                 self.set_state(name, ChildState::Up(attempt, self.now));
+                self.find(name).into_iter().for_each(|child| child.instances.push(attempt));
                 self.find(name)
                     .into_iter()
                     .for_each(|child| (child.standby, child.setbacks.is_pending) = (None, false));

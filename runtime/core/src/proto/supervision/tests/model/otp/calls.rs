@@ -11,7 +11,11 @@ impl Otp<'_> {
             Asked::Add(name) => self.start_child(name),
             Asked::Terminate(name) if self.find(name).is_some() => self.terminate_child(name),
             Asked::TerminatePid(name, attempt) => match self.find(name).map(|child| child.pid) {
-                Some(Pid::Up(up, _)) if up == attempt => self.terminate_child(name),
+                Some(Pid::Up(..) | Pid::Restarting | Pid::Waiting(_))
+                    if self.has_had(name, attempt) =>
+                {
+                    self.terminate_child(name)
+                }
                 Some(_) | None => Ok(Answered::NotFound),
             },
             Asked::StartAgain(_) | Asked::Delete(_) if dynamic => Ok(Answered::Dynamic),

@@ -36,8 +36,10 @@ impl Otp<'_> {
     pub(super) fn restart(&mut self, name: Name) -> Go {
         let now = self.now;
         let standby = self.find(name).and_then(|child| child.standby);
-        let is_pending = self.find(name).is_some_and(|child| child.setbacks.is_pending);
-        if standby.is_none() && self.restarts.is_too_often(now, is_pending) {
+        let setup = self.setup;
+        let is_exempt =
+            self.find(name).is_some_and(|child| child.setbacks.is_exempt(setup, &child.spec));
+        if standby.is_none() && self.restarts.is_too_often(now, is_exempt) {
             self.del_child(name);
             return Err(Stop::For(ExitCause::Intensity));
         }

@@ -50,8 +50,10 @@ impl World<'_> {
             }
             3..=5 => {
                 let Some((name, attempt)) = self.some_instance() else { return };
-                let selector = ChildSelector::Pid(self.setup.pid(name, attempt));
-                (Asked::TerminatePid(name, attempt), Request::Terminate(selector))
+                let pid = self.setup.pid(name, attempt);
+                // The models see a pid that is outdated on arrival as instance 0, which no child has.
+                let attempt = self.state.children().by_last_pid(&pid).map_or(0, |_| attempt);
+                (Asked::TerminatePid(name, attempt), Request::Terminate(ChildSelector::Pid(pid)))
             }
             6 => (Asked::StartAgain(name), Request::StartAgain(id)),
             _ => (Asked::Delete(name), Request::Delete(id)),

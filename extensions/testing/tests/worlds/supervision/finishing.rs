@@ -1,0 +1,127 @@
+//! A transient singleton runs once, whatever its supervisor is doing when it finishes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_fixtures::{ms, secs, seeds};
+use tokio::time::sleep;
+
+use super::host;
+use super::part::{Ledger, PartMethods as _, Plan};
+
+struct Migration;
+
+#[actor]
+impl Migration {
+    fn init(time: Duration, runs: Arc<AtomicUsize>, cx: &mut Cx<Self>) -> Self {
+        runs.fetch_add(1, Relaxed);
+        cx.pid().migrate(time).unwrap();
+        Self
+    }
+
+    #[cast]
+    async fn migrate(&mut self, time: Duration, cx: &mut Cx<Self>) {
+        sleep(time).await;
+        cx.stop(ExitReason::Normal);
+    }
+}
+
+#[test]
+fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
+    for case in ["shutdown", "drain", "short drain", "stop", "start", "dynamic"] {
+        seeds(1).run(async |world| {
+            let drain_time = match case {
+                "drain" => secs(10),
+                "short drain" => secs(1),
+                _ => secs(0),
+            };
+            let [a, b] = world
+                .start(["a", "b"], async move |builder: NodeBuilder| {
+                    builder.drain_within(drain_time).start().await
+                })
+                .await?;
+            let runs = Arc::<AtomicUsize>::default();
+            let child = spec::<Migration>((secs(4), Arc::clone(&runs)))
+                .cluster_name("migration")
+                .transient();
+            let tree = Supervisor::one_for_one().child(child.clone());
+
+            let slow = Plan { start_time: secs(10), ..Ledger::new().plan("slow") };
+            let first = match case {
+                "start" => tree.clone().child(slow.child().start_timeout(secs(11))),
+                "dynamic" => Supervisor::dynamic(),
+                _ => tree.clone(),
+            };
+            let top = a.spawn::<Supervisor>(first).timeout(secs(20)).start();
+            if case == "dynamic" {
+                top.start_child(child).await?;
+            }
+            sleep(ms(500)).await;
+            tree.start(&b).await?;
+            sleep(ms(500)).await;
+
+            match case {
+                "start" | "dynamic" => {}
+                "stop" => a.stop(&top, ExitReason::Shutdown),
+                _ => a.shutdown().await,
+            }
+            sleep(secs(15)).await;
+            assert_eq!(runs.load(Relaxed), 1, "{case}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together() {
+    for boot_time in [secs(0), secs(5)] {
+        seeds(2).run(async |world| {
+            let nodes = starlings_fixtures::world::three_voters(&world).await;
+            sleep(boot_time).await;
+            let runs = Arc::<AtomicUsize>::default();
+            let child =
+                spec::<Migration>((ms(0), Arc::clone(&runs))).strong_name("migration").transient();
+            for node in &nodes {
+                let _ = node
+                    .spawn::<Supervisor>(Supervisor::one_for_one().child(child.clone()))
+                    .start();
+            }
+            sleep(secs(20)).await;
+            assert_eq!(runs.load(Relaxed), 1);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_singleton_that_is_started_again_has_the_standbys_that_were_not_terminated() {
+    for again in [0, 1] {
+        seeds(1).run(async |world| {
+            let nodes = world.start(["a", "b", "c"], host).await?;
+            let ledger = Ledger::new();
+            let child = ledger.plan("payout").child().cluster_name("payout").transient();
+            let supervisors = super::singletons::start_on_each(&nodes, &child).await?;
+            ledger.one("payout").finish()?;
+            sleep(secs(1)).await;
+
+            ledger.with(|entries| entries.broken.insert(nodes[again].name().clone()));
+            supervisors[again].restart_child("payout".into()).await?.unwrap_err();
+            sleep(secs(5)).await;
+            assert!(ledger.ids().is_empty(), "a failed start leaves it finished");
+
+            ledger.with(|entries| entries.broken.clear());
+            supervisors[2].terminate_child("payout".into()).await??;
+            supervisors[again].restart_child("payout".into()).await??;
+            sleep(secs(1)).await;
+            assert_eq!(nodes[2].names().standbys()[0].next.len(), 1);
+
+            nodes[again].shutdown().await;
+            sleep(secs(1)).await;
+            assert_eq!(ledger.one("payout").any().node(), nodes[1 - again].name());
+            Ok(())
+        });
+    }
+}
