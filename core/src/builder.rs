@@ -388,9 +388,9 @@ impl NodeBuilder {
     /// - **Finish.** The node handles the messages, calls and remote functions that it has already received.
     /// - **Hand over.** Its actors leave the groups that have members elsewhere. Its keyed actors move, a few shards at a
     ///   time, and each serves until its shard moves. The node still accepts all calls.
-    /// - **Wait for jobs.** Pools move. Running jobs and pool calls may continue until 5 s are left, or half of a short `time`.
-    /// - **Refuse.** New calls from other nodes fail with `NoProc`, even a call back from a node that an unfinished handler
-    ///   has called. Singletons with a standby keep accepting calls, and are drained last.
+    /// - **Wait for jobs.** Pools move. Running jobs and pool calls may continue until the drain ends.
+    /// - **Refuse.** At the latest when 5 s are left, new calls from other nodes fail with `NoProc`. The actors finish what they
+    ///   send each other, which may delay their timers. Singletons with a standby accept calls until they move.
     /// - **Stop.** The remaining actors stop. Children on other nodes are drained within their shutdown times. Casts by pid
     ///   are lost, and tasks that answer no call are cancelled.
     ///
