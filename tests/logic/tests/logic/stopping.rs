@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use starlings::actors::Items;
 use starlings::prelude::*;
-use starlings_fixtures::{mesh, ms, secs, simulate, start_with};
+use starlings_fixtures::world::{mesh, start_with};
+use starlings_fixtures::{ms, secs, simulate};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
@@ -229,14 +230,13 @@ fn a_shutdown_delivers_its_casts_to_a_remote_singleton_that_starts_slowly() {
     simulate(async |world| {
         let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
         let child = spec::<Desk>(secs(8)).cluster_name("desk").start_timeout(secs(20));
-        let host = b.clone();
-        let _start =
-            world.spawn(async move { Supervisor::one_for_one().child(child).start(&host).await });
+        Supervisor::one_for_one().child(child).start(&b).await.unwrap();
+        b.kill(&b.names().whereis("desk").unwrap());
         sleep(secs(1)).await;
 
         a.names().get::<Desk>("desk").delegate(1).unwrap();
         a.shutdown().await;
-        sleep(secs(5)).await;
+        sleep(secs(8)).await;
         assert_eq!(b.names().get::<Desk>("desk").hops().await, Ok(1));
     });
 }

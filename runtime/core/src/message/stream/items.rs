@@ -46,7 +46,7 @@ const LOCAL_ITEMS_MAX: usize = 16;
 /// [`send`](Self::send).
 ///
 /// Until it has ended or its reader has left, a stream counts as a reply that the actor owes. So a keyed actor is not
-/// passivated. A drain waits for the stream only if a task or timer may continue it, and that of a node or of owned children
+/// passivated. A drain waits for the stream only if a task or a one-shot timer may continue it, and that of a node or of owned children
 /// gives up after 5 s without an item. The successful end of a stream waits until the state that the actor persists is stored, as a reply does.
 /// Items and errors do not wait for that.
 ///

@@ -33,7 +33,7 @@ impl Common {
         let has_streams = if self.node.is_leaving() {
             self.has_working_streams()
         } else {
-            owed.streams.has_any()
+            owed.streams.has_any() && self.has_background_work()
         };
         (owed.calls.has_any() || has_streams) && self.has_tasks_or_timers()
     }
@@ -107,10 +107,14 @@ impl Common {
     }
 
     fn has_working_streams(&self) -> bool {
-        self.owed().filter(|owed| owed.streams.has_any()).is_some_and(|owed| {
-            let has_one_shot = self.timers().is_some_and(ActorTimers::has_one_shot);
-            owed.has_working_streams(self.has_tasks() || has_one_shot)
+        self.owed().is_some_and(|owed| {
+            owed.streams.has_any() && owed.has_working_streams(self.has_background_work())
         })
+    }
+
+    /// A periodic timer is not work, because it never ends.
+    fn has_background_work(&self) -> bool {
+        self.has_tasks() || self.timers().is_some_and(ActorTimers::has_one_shot)
     }
 
     fn has_tasks_or_timers(&self) -> bool {
