@@ -1,7 +1,7 @@
 //! A child can be controlled in every state, by its supervisor's callers and by its owner.
 
 use starlings::prelude::*;
-use starlings::{Backoff, spec_once};
+use starlings::supervision::{Backoff, spec_once};
 use starlings_fixtures::{ms, secs, seeds};
 use tokio::time::sleep;
 

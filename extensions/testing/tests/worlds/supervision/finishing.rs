@@ -79,7 +79,10 @@ fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
 fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together() {
     for boot_time in [secs(0), secs(5)] {
         seeds(2).run(async |world| {
-            let nodes = starlings_fixtures::world::three_voters(&world).await;
+            let voter = async |builder: NodeBuilder| {
+                builder.tables(["a@test", "b@test", "c@test"]).start().await
+            };
+            let nodes = world.start(["a", "b", "c"], voter).await?;
             sleep(boot_time).await;
             let runs = Arc::<AtomicUsize>::default();
             let child =
