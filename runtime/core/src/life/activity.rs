@@ -186,6 +186,11 @@ impl Activity {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
     }
 
+    /// Whether the actor is in the handler of an event, whose timings follow those of the methods.
+    pub(super) fn is_handling_event(&self) -> bool {
+        usize::from(self.handler.load(Relaxed)) + 1 == self.methods.len()
+    }
+
     /// Whether the actor is in `init`.
     pub(super) fn is_starting(&self) -> bool {
         self.handler.load(Relaxed) == INIT

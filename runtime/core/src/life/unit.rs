@@ -32,8 +32,13 @@ impl Node {
     /// Whether a child that the actor owns has messages, or is handling one.
     pub(super) fn has_busy_children(&self, owner: &Core) -> bool {
         let Some(supervisor) = self.supervisor_of_unit(owner) else { return false };
-        let mut fills = self.descendants(supervisor.core()).into_iter().map(|cell| cell.fill());
-        fills.any(|fill| !fill.is_waiting || fill.postponed > 0)
+        self.descendants(supervisor.core()).iter().any(|cell| {
+            let fill = cell.fill();
+            // The event may be that of a periodic timer.
+            let is_free =
+                fill.is_waiting || cell.activity().is_some_and(Activity::is_handling_event);
+            !is_free || fill.len + fill.postponed > 0
+        })
     }
 
     /// Returns the handoff of the nearest ancestor that has one.
