@@ -55,7 +55,13 @@ impl Node {
             members.push(Arc::clone(&owner));
             (!owner.core().is_exiting()).then_some(members)
         };
-        self.timeout(self.time_of_unit(supervisor), self.until_quiet(Scope::Owner, &list)).await;
+        let quiet = self.until_quiet(Scope::Owner, &list);
+        // An owner with a backlog may have more work for its children, so their time begins again when it stops.
+        if self.timeout(self.time_of_unit(supervisor), quiet).await.is_none()
+            && owner.fill().len == 0
+        {
+            self.record_drain(supervisor, Drained::CutOff);
+        }
     }
 
     /// Lets the children of an owner that has stopped finish their work together, and records the outcome for each.
@@ -72,12 +78,19 @@ impl Node {
         } else if self.timeout(time, self.until_quiet(Scope::Children, &list)).await.is_some() {
             Drained::Quiet
         } else {
+            Drained::CutOff
+        };
+        self.record_drain(supervisor, outcome);
+    }
+
+    fn record_drain(&self, supervisor: &Core, outcome: Drained) {
+        if outcome == Drained::CutOff {
             let busy = busy_types(&self.workers_below(supervisor));
             let owner = supervisor.parent().map(tracing::field::display);
             tracing::warn!(node = %self.name(), owner, busy, "stopping owned children that have not finished their messages, replies or streams: raise their `shutdown` time");
-            Drained::CutOff
-        };
+        }
 
+        supervisor.note_drained(outcome);
         for cell in self.descendants(supervisor) {
             let has_caught_up = outcome == Drained::CutOff && cell.fill().len == 0;
             cell.core().note_drained(if has_caught_up { Drained::OutOfTime } else { outcome });
