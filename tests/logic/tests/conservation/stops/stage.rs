@@ -50,7 +50,6 @@ pub(super) struct Ledger {
 
 #[derive(Debug)]
 pub(super) struct Cast {
-    pub(super) to: usize,
     pub(super) item: Item,
     pub(super) refusal: Option<CastError>,
     pub(super) begun_count: usize,
@@ -109,7 +108,7 @@ impl Shared {
     pub(super) fn send(&self, from: &Node, to: usize, item: Item) {
         let id = {
             let casts = &mut self.ledger.lock().casts;
-            casts.push(Cast { to, item, refusal: None, begun_count: 0, is_finished: false });
+            casts.push(Cast { item, refusal: None, begun_count: 0, is_finished: false });
             casts.len() - 1
         };
         let outcome = match self.reference(from, to) {
@@ -179,7 +178,10 @@ impl Stage {
         if self.hangs_under(Load::HangingHandler) {
             pending::<()>().await;
         }
-        sleep(case.step_time()).await;
+        // An owner is not passivated while a child is in a handler, even if a timer is the cause.
+        if item != Item::FromTimer || case.stop != Stop::IdleOwner {
+            sleep(case.step_time()).await;
+        }
         ledger.lock().casts[id].is_finished = true;
 
         let Item::Work { mut steps_left } = item else { return };
