@@ -30,6 +30,10 @@ impl<K: Ord, V> SmallMap<K, V> {
         self.earlier.keys().chain(self.last.as_ref().map(|(key, _)| key))
     }
 
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.earlier.values().chain(self.last.as_ref().map(|(_, value)| value))
+    }
+
     pub(crate) fn get(&self, key: &K) -> Option<&V> {
         match &self.last {
             Some((last, value)) if last == key => Some(value),
