@@ -4,6 +4,7 @@ mod control;
 mod finishing;
 mod lifetimes;
 mod part;
+mod passivation;
 mod pending;
 mod random_trees;
 mod singletons;

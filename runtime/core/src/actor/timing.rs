@@ -154,6 +154,12 @@ impl ActorTimers {
             TimerKind::Once { event, .. } => return Some(event),
             TimerKind::Every(period, make) => (period, make),
         };
+        if self.cell.core().has_routed_owner
+            && let Some(activity) = self.cell.activity()
+        {
+            activity.note_tick();
+        }
+
         let info = make();
         let due = next_due(due, period, Instant::now());
         let mut set = self.set.lock();

@@ -41,6 +41,8 @@ pub(crate) struct Activity {
 struct Details {
     /// The sample of the running handler.
     sample: Option<Sample>,
+    /// Identifies the latest handler of a periodic timer, because each handler draws a different number.
+    drawn_for_tick: Option<u32>,
     /// Some may have ended.
     waits: Vec<Weak<Wait>>,
     /// Whether the node checks this actor for [deadlocks](super::deadlocks).
@@ -79,6 +81,12 @@ impl Activity {
         {
             self.begin_timed(method, drawn);
         }
+    }
+
+    /// Records that the next handler is that of a periodic timer.
+    pub(crate) fn note_tick(&self) {
+        let next = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
+        self.details.lock().get_or_insert_default().drawn_for_tick = Some(next);
     }
 
     /// Records that the handler has returned. Returns whether it was timed.
@@ -186,9 +194,10 @@ impl Activity {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
     }
 
-    /// Whether the actor is in the handler of an event, whose timings follow those of the methods.
-    pub(super) fn is_handling_event(&self) -> bool {
-        usize::from(self.handler.load(Relaxed)) + 1 == self.methods.len()
+    /// Whether the actor's latest handler is that of a periodic timer.
+    pub(super) fn is_handling_tick(&self) -> bool {
+        let drawn = Some(self.drawn.load(Relaxed));
+        self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
     }
 
     /// Whether the actor is in `init`.

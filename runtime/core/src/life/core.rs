@@ -37,7 +37,7 @@ pub(crate) struct Core {
     supervised: bool,
     will_be_restarted: bool,
     /// Whether the actor is in the [unit](super::unit) of a keyed actor or a singleton, and is not its owner.
-    has_routed_owner: bool,
+    pub(crate) has_routed_owner: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,

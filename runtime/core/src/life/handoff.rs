@@ -37,6 +37,7 @@ use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 use crate::stored::StoreError;
+use crate::supervisor::Finish;
 
 /// The largest value that an actor can hand off to its successor, in encoded bytes. A larger value is refused.
 ///
@@ -150,8 +151,8 @@ struct State {
     is_idle: bool,
     /// Whether the instance has lost its name, its shard or its saved state.
     is_superseded: bool,
-    /// Whether the instance has stopped itself with `Normal`. An earlier request to stop may still decide its exit reason.
-    is_finished: bool,
+    /// How the instance has stopped itself. An earlier request to stop may still decide its exit reason.
+    finish: Option<Finish>,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
@@ -524,14 +525,16 @@ impl Handoff {
         self.name.get().cloned()
     }
 
-    pub(crate) fn note_finished(&self) {
-        self.state.lock().is_finished = true;
+    pub(crate) fn note_finish(&self, finish: Finish) {
+        self.state.lock().finish.get_or_insert(finish);
     }
 
-    /// Whether an instance that exits for this reason has finished its work.
-    pub(crate) fn has_finished(&self, reason: &ExitReason) -> bool {
-        *reason == ExitReason::Normal
-            || (*reason == ExitReason::Shutdown && self.state.lock().is_finished)
+    /// How an instance that exits for this reason has finished its work, if it has.
+    pub(crate) fn finish(&self, reason: &ExitReason) -> Option<Finish> {
+        if *reason == ExitReason::Normal {
+            return Some(Finish::Normal);
+        }
+        self.state.lock().finish.filter(|_| *reason == ExitReason::Shutdown)
     }
 
     /// It is displayed as `kind/key` for a keyed actor, and as the cluster name for a singleton.

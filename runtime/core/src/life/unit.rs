@@ -12,6 +12,7 @@ use crate::life::handoff::Handoff;
 use crate::life::quiet::{Members, Scope, busy_types};
 use crate::node::Node;
 use crate::proto::supervision::Shutdown;
+use crate::supervisor::has_casts_for_children;
 
 /// How the drain of its unit has ended for a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,16 +30,17 @@ impl Node {
         self.cell(owner.read_bonds(|bonds| bonds.family.own_supervisor)??.get())
     }
 
-    /// Whether a child that the actor owns has messages, or is handling one.
+    /// Whether a child that the actor owns has work, other than that of a periodic timer.
     pub(super) fn has_busy_children(&self, owner: &Core) -> bool {
         let Some(supervisor) = self.supervisor_of_unit(owner) else { return false };
-        self.descendants(supervisor.core()).iter().any(|cell| {
+        let is_busy = |cell: &Arc<dyn AnyCell>| {
             let fill = cell.fill();
-            // The event may be that of a periodic timer.
             let is_free =
-                fill.is_waiting || cell.activity().is_some_and(Activity::is_handling_event);
-            !is_free || fill.len + fill.postponed > 0
-        })
+                fill.is_waiting || cell.activity().is_some_and(Activity::is_handling_tick);
+            !is_free || fill.len + fill.postponed > 0 || has_casts_for_children(self, cell.core())
+        };
+        has_casts_for_children(self, supervisor.core())
+            || self.descendants(supervisor.core()).iter().any(is_busy)
     }
 
     /// Returns the handoff of the nearest ancestor that has one.

@@ -27,6 +27,53 @@ pub(crate) enum ChildAddress {
     Ref(Arc<ChildInstance>),
 }
 
+/// What a [`ChildAddress`] has in common with the `Ref`s that lead to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AddressId {
+    space: Space,
+    /// Empty in a private space, which has only one address.
+    name: String,
+}
+
+impl AddressId {
+    pub(crate) fn of(target: &Target) -> Self {
+        let (space, key) = target.parts();
+        let name = if matches!(space, Space::Private(..)) { "" } else { key };
+        Self { space: space.clone(), name: name.to_owned() }
+    }
+}
+
+impl ChildAddress {
+    pub(crate) fn id(&self, node: &Node) -> AddressId {
+        let own = node.instance().clone();
+        match self {
+            Self::LocalName(name) => {
+                AddressId { space: Space::LocalNames(own), name: name.clone() }
+            }
+            Self::ClusterName(name) => {
+                AddressId { space: Space::Cluster(singletons()), name: name.clone() }
+            }
+            Self::Ref(child) => {
+                AddressId { space: Space::Private(own, child.number), name: String::new() }
+            }
+        }
+    }
+
+    pub(crate) fn has_queued_casts(&self, node: &Node) -> bool {
+        self.local_routers(node).iter().any(|router| router.queued() > 0)
+    }
+
+    fn local_routers(&self, node: &Node) -> Vec<Arc<Router>> {
+        match self {
+            Self::LocalName(name) => {
+                node.routers_of(&Space::LocalNames(node.instance().clone()), name)
+            }
+            Self::ClusterName(_) => Vec::new(),
+            Self::Ref(child) => Vec::from_iter(child.router()),
+        }
+    }
+}
+
 /// A supervisor's promise to start an instance at an address. It is released when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Reservation {
@@ -49,23 +96,6 @@ impl Reservation {
 
     pub(crate) const fn address(&self) -> &ChildAddress {
         &self.address
-    }
-
-    /// Whether a `Ref` leads to this address.
-    pub(crate) fn is_for(&self, target: &Target) -> bool {
-        let (space, key) = target.parts();
-        let own = self.node.instance();
-        match &self.address {
-            ChildAddress::LocalName(name) => {
-                name == key && *space == Space::LocalNames(own.clone())
-            }
-            ChildAddress::ClusterName(name) => {
-                name == key && *space == Space::Cluster(singletons())
-            }
-            ChildAddress::Ref(child) => {
-                matches!(space, Space::Private(node, number) if *number == child.number && node == own)
-            }
-        }
     }
 
     pub(crate) const fn is_held(&self) -> bool {
@@ -122,7 +152,7 @@ impl Reservation {
         if let ChildAddress::ClusterName(name) = &self.address {
             return self.node.announce_removal(name);
         }
-        for router in self.local_routers() {
+        for router in self.address.local_routers(&self.node) {
             if !router.context.locator.is_supervised(&router.key) {
                 router.on_child_removed();
             }
@@ -130,18 +160,8 @@ impl Reservation {
     }
 
     fn wake_routers(&self) {
-        for router in self.local_routers() {
+        for router in self.address.local_routers(&self.node) {
             router.wake_driver();
-        }
-    }
-
-    fn local_routers(&self) -> Vec<Arc<Router>> {
-        match &self.address {
-            ChildAddress::LocalName(name) => {
-                self.node.routers_of(&Space::LocalNames(self.node.instance().clone()), name)
-            }
-            ChildAddress::ClusterName(_) => Vec::new(),
-            ChildAddress::Ref(child) => Vec::from_iter(child.router()),
         }
     }
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::addresses::Addresses;
 use super::reports::Reports;
 use crate::node::Node;
 use crate::ordered::OrdMap;
@@ -18,6 +19,8 @@ use crate::routing::reservation::{ChildAddress, Reservation};
 pub(super) struct Branch {
     node: Node,
     pub(super) reports: Reports,
+    /// Empty unless the supervisor is below an owner.
+    pub(super) addresses: Addresses,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
@@ -53,6 +56,7 @@ impl Branch {
             node: node.clone(),
             above: branches.above(node, reports.supervisor().clone()),
             reports,
+            addresses: Addresses::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
             has_given_up: AtomicBool::new(false),

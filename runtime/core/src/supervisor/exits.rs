@@ -47,6 +47,7 @@ impl Supervisor {
                 let problem = Problem::error("ChildKeepsFailing", child, &reason).described(what);
                 cx.node().report_problem(problem.of(self.reports.supervisor()));
             }
+            self.fail_over_if_due(key, cx);
         } else if let Some(child) = significant_id
             && !self.state.is_shutting_down()
         {

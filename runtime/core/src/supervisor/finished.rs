@@ -8,9 +8,9 @@
 //! Invariant: the supervisor of a singleton that can finish keeps the first turn until that child has exited, even during a
 //! shutdown. The standbys therefore wait for the outcome, for up to one turn.
 
-use super::Supervisor;
 use super::branch::Branch;
 use super::reports::Report;
+use super::{Supervisor, is_supervisor};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::life::core::Core;
@@ -20,14 +20,25 @@ use crate::proto::supervision::{ChildKey, Input, Restart, Sight, Standing, TURN,
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
+/// The reason with which a singleton has stopped itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Finish {
+    Normal,
+    /// While its supervisor or its node stops, this may also mean that it has abandoned its work.
+    Shutdown,
+}
+
 /// Called when an actor stops itself.
 #[inline]
 pub(crate) fn note_own_stop(actor: &Core, reason: &ExitReason) {
     if actor.is_supervised()
-        && matches!(reason, ExitReason::Normal)
         && let Some(handoff) = actor.handoff()
     {
-        handoff.note_finished();
+        if *reason == ExitReason::Normal {
+            handoff.note_finish(Finish::Normal);
+        } else if *reason == ExitReason::Shutdown && !actor.is_exiting() && !is_supervisor(actor) {
+            handoff.note_finish(Finish::Shutdown);
+        }
     }
 }
 
@@ -35,11 +46,12 @@ pub(crate) fn note_own_stop(actor: &Core, reason: &ExitReason) {
 pub(crate) fn report_if_finished(node: &Node, actor: &Core, reason: &ExitReason) {
     if actor.is_supervised()
         && let Some(parent) = actor.parent()
-        && let Some(handoff) = actor.handoff().filter(|handoff| handoff.has_finished(reason))
+        && let Some(handoff) = actor.handoff()
+        && let Some(finish) = handoff.finish(reason)
         && let Some((_, name)) = handoff.name()
         && let Some(branch) = Branch::of(node, parent)
     {
-        branch.reports.push(Report::Finished { pid: actor.pid().clone(), name });
+        branch.reports.push(Report::Finished { pid: actor.pid().clone(), name, finish });
     }
 }
 
@@ -86,7 +98,12 @@ impl Supervisor {
     }
 
     /// Handles [`Report::Finished`].
-    pub(super) fn on_finished(&mut self, pid: AnyPid, name: &str, cx: &Cx<Self>) {
+    pub(super) fn on_finished(&mut self, pid: AnyPid, name: &str, finish: Finish, cx: &Cx<Self>) {
+        // A running supervisor judges a `Shutdown` when it reads the exit, and by then it knows of any drain.
+        if finish == Finish::Shutdown && (!self.state.is_initializing() || cx.node().is_leaving()) {
+            return;
+        }
+
         let has_name = |key: &ChildKey| {
             self.records.get(key).is_some_and(|record| record.spec.name_in_cluster() == Some(name))
         };

@@ -64,10 +64,12 @@ impl Supervisor {
                 self.state.set_intensity(intensity);
             }
             Command::StopChild { target, reply } => {
-                let found = self.records.iter().find(|(_, record)| record.is_at(&target));
-                let Some((key, record)) = found else { return reply.send(Ok(())) };
+                let Some(key) = self.branch.addresses.find(&target) else {
+                    return reply.send(Ok(()));
+                };
 
-                let selector = ChildSelector::Found { key: *key, label: record.spec.id.clone() };
+                let label = self.id_of(key).unwrap_or_default().to_owned();
+                let selector = ChildSelector::Found { key, label };
                 self.submit_request(Request::Terminate(selector), PendingReply::Stop(reply), cx);
             }
         }

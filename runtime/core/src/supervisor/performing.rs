@@ -41,6 +41,9 @@ impl Supervisor {
 
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
+        if self.rules.is_owned || cx.cell().core().has_routed_owner {
+            self.branch.addresses.add(key, &spec, cx.node());
+        }
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
     }
@@ -105,7 +108,7 @@ impl Supervisor {
                     self.turns.note_changed(key);
                     self.start_standby_if_due(key, cx);
                 }
-                Report::Finished { pid, name } => self.on_finished(pid, &name, cx),
+                Report::Finished { pid, name, finish } => self.on_finished(pid, &name, finish, cx),
                 Report::FinishedElsewhere(key) => {
                     self.handle_input(Input::FinishedElsewhere { key }, cx);
                 }
@@ -192,6 +195,7 @@ impl Supervisor {
                 }
                 self.release_assignment(key);
                 if let Some(mut record) = self.records.remove(&key) {
+                    self.branch.addresses.remove(key, &record.spec, cx.node());
                     self.cancel_reservations(key, &mut record);
                     record.discard(cx.pid().any());
                 }

@@ -6,7 +6,6 @@ use super::child::ChildSpec;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, ChildStatus, Input, Request};
-use crate::routing::reference::Target;
 use crate::routing::reservation::{ChildAddress, Reservation};
 
 /// The reservations that a supervisor has for one child.
@@ -22,12 +21,8 @@ pub(super) struct Reservations {
 impl Reservations {
     /// Returns `None` for a child that has no address but its pid.
     pub(super) fn of(spec: &ChildSpec, node: &Node) -> Option<Box<Self>> {
-        let local = spec.names.local.clone().map(ChildAddress::LocalName);
-        let cluster = spec.name_in_cluster().map(|name| ChildAddress::ClusterName(name.to_owned()));
-        let refs = spec.refs.iter().cloned().map(ChildAddress::Ref);
-
-        let addresses = local.into_iter().chain(cluster).chain(refs);
-        let own = Vec::from_iter(addresses.map(|address| Reservation::new(node.clone(), address)));
+        let own =
+            Vec::from_iter(spec.addresses().map(|address| Reservation::new(node.clone(), address)));
         if own.is_empty() { None } else { Some(Box::new(Self { own, ..Self::default() })) }
     }
 }
@@ -38,14 +33,6 @@ impl ChildRecord {
             .take()
             .into_iter()
             .flat_map(|all| all.own.into_iter().chain(all.inherited))
-    }
-
-    /// Whether a `Ref` leads to this child.
-    pub(super) fn is_at(&self, target: &Target) -> bool {
-        self.reservations
-            .iter()
-            .flat_map(|all| &all.own)
-            .any(|reservation| reservation.is_for(target))
     }
 
     pub(super) fn has_inherited(&self) -> bool {

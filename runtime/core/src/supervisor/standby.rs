@@ -8,7 +8,7 @@ use crate::error::SpawnError;
 use crate::node::journal::Topic;
 use crate::node::registry::{Candidacy, RegistryPort};
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
+use crate::proto::supervision::{Child, ChildKey, Input, Sight, Standing, Turns};
 
 /// A cluster name for which the supervisor is a candidate.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Supervisor {
         let is_our_turn = if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
             false
         } else if !self.state.must_wait_for_turn(key) {
-            // A previous owner whose restart has failed, or that keeps crashing on its queued casts, yields to the candidates
+            // A previous owner whose restart has failed, or that keeps crashing, yields to the candidates
             // ahead of it. If there are none, its normal restart rules continue to apply.
             let has_failed = self.state.is_restarting(key)
                 && matches!(self.turns.standing(key), Some(Standing::Unfit | Standing::Yielding));
@@ -78,6 +78,17 @@ impl Supervisor {
         tracing::warn!(%node, supervisor = %cx.pid(), child, "a singleton keeps crashing on its queued casts: a standby takes over if there is one");
         self.turns.note_failed(self.started.elapsed(), key);
         self.check_name(key, cx);
+    }
+
+    /// Gives the standbys a turn if a singleton with a backoff keeps crashing, because this supervisor will never give up.
+    pub(super) fn fail_over_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        if !self.rules.counts_failed_starts
+            && self.turns.standing(key) == Some(Standing::Holder)
+            && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
+        {
+            self.turns.note_failed(self.started.elapsed(), key);
+            self.check_name(key, cx);
+        }
     }
 
     /// Starts a standby if its turn has come.

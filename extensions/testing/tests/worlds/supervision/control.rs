@@ -168,3 +168,22 @@ fn a_significant_child_stops_its_owner_unless_the_owner_has_stopped_it() {
         Ok(())
     });
 }
+
+#[test]
+fn a_singleton_that_keeps_crashing_moves_despite_its_backoff() {
+    seeds(1).run(async |world| {
+        let nodes = world.start(["a", "b"], host).await?;
+        let ledger = Ledger::new();
+        let child = patient(ledger.plan("feed")).cluster_name("feed");
+        super::singletons::start_on_each(&nodes, &child).await?;
+
+        for index in [0, 0, 0, 1, 1, 1, 0, 0] {
+            let feed = ledger.one("feed");
+            assert_eq!(feed.any().node(), nodes[index].name());
+            feed.fail_calling().await.unwrap_err();
+            sleep(secs(1)).await;
+        }
+        ledger.assert_no_overlap();
+        Ok(())
+    });
+}

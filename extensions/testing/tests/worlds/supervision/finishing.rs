@@ -16,22 +16,24 @@ struct Migration;
 
 #[actor]
 impl Migration {
-    fn init(time: Duration, runs: Arc<AtomicUsize>, cx: &mut Cx<Self>) -> Self {
+    fn init(time: Duration, reason: ExitReason, runs: Arc<AtomicUsize>, cx: &mut Cx<Self>) -> Self {
         runs.fetch_add(1, Relaxed);
-        cx.pid().migrate(time).unwrap();
+        cx.pid().migrate(time, reason).unwrap();
         Self
     }
 
     #[cast]
-    async fn migrate(&mut self, time: Duration, cx: &mut Cx<Self>) {
+    async fn migrate(&mut self, time: Duration, reason: ExitReason, cx: &mut Cx<Self>) {
         sleep(time).await;
-        cx.stop(ExitReason::Normal);
+        cx.stop(reason);
     }
 }
 
 #[test]
 fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
-    for case in ["shutdown", "drain", "short drain", "stop", "start", "dynamic"] {
+    for case in
+        ["shutdown", "drain", "short drain", "stop", "start", "dynamic", "start, own shutdown"]
+    {
         seeds(1).run(async |world| {
             let drain_time = match case {
                 "drain" => secs(10),
@@ -44,14 +46,21 @@ fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
                 })
                 .await?;
             let runs = Arc::<AtomicUsize>::default();
-            let child = spec::<Migration>((secs(4), Arc::clone(&runs)))
+            let reason = if case == "start, own shutdown" {
+                ExitReason::Shutdown
+            } else {
+                ExitReason::Normal
+            };
+            let child = spec::<Migration>((secs(4), reason, Arc::clone(&runs)))
                 .cluster_name("migration")
                 .transient();
             let tree = Supervisor::one_for_one().child(child.clone());
 
             let slow = Plan { start_time: secs(10), ..Ledger::new().plan("slow") };
             let first = match case {
-                "start" => tree.clone().child(slow.child().start_timeout(secs(11))),
+                "start" | "start, own shutdown" => {
+                    tree.clone().child(slow.child().start_timeout(secs(11)))
+                }
                 "dynamic" => Supervisor::dynamic(),
                 _ => tree.clone(),
             };
@@ -64,7 +73,7 @@ fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
             sleep(ms(500)).await;
 
             match case {
-                "start" | "dynamic" => {}
+                "start" | "start, own shutdown" | "dynamic" => {}
                 "stop" => a.stop(&top, ExitReason::Shutdown),
                 _ => a.shutdown().await,
             }
@@ -85,8 +94,9 @@ fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together()
             let nodes = world.start(["a", "b", "c"], voter).await?;
             sleep(boot_time).await;
             let runs = Arc::<AtomicUsize>::default();
-            let child =
-                spec::<Migration>((ms(0), Arc::clone(&runs))).strong_name("migration").transient();
+            let child = spec::<Migration>((ms(0), ExitReason::Normal, Arc::clone(&runs)))
+                .strong_name("migration")
+                .transient();
             for node in &nodes {
                 let _ = node
                     .spawn::<Supervisor>(Supervisor::one_for_one().child(child.clone()))

@@ -1,0 +1,66 @@
+//! Finds owned children by their `Ref`s, and the casts that wait for those children.
+
+use parking_lot::Mutex;
+
+use super::branch::Branch;
+use super::child::ChildSpec;
+use super::is_supervisor;
+use crate::life::core::Core;
+use crate::node::Node;
+use crate::ordered::OrdMap;
+use crate::proto::supervision::ChildKey;
+use crate::routing::reference::Target;
+use crate::routing::reservation::{AddressId, ChildAddress};
+
+/// The addresses of a supervisor's children. Several children may claim the same name.
+#[derive(Debug, Default)]
+pub(super) struct Addresses(Mutex<OrdMap<Claim, ChildAddress>>);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Claim {
+    address: AddressId,
+    child: ChildKey,
+}
+
+impl Addresses {
+    pub(super) fn add(&self, child: ChildKey, spec: &ChildSpec, node: &Node) {
+        for address in spec.addresses() {
+            self.0.lock().insert(Claim { address: address.id(node), child }, address);
+        }
+    }
+
+    pub(super) fn remove(&self, child: ChildKey, spec: &ChildSpec, node: &Node) {
+        for address in spec.addresses() {
+            self.0.lock().remove(&Claim { address: address.id(node), child });
+        }
+    }
+
+    /// Returns the oldest child to which a `Ref` leads.
+    pub(super) fn find(&self, target: &Target) -> Option<ChildKey> {
+        let address = AddressId::of(target);
+        let first = Claim { address: address.clone(), child: ChildKey(0) };
+        let claims = self.0.lock();
+        let (claim, _) = claims.range(first..).next()?;
+        (claim.address == address).then_some(claim.child)
+    }
+
+    fn have_queued_casts(&self, node: &Node) -> bool {
+        self.0.lock().values().any(|address| address.has_queued_casts(node))
+    }
+}
+
+impl ChildSpec {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = ChildAddress> {
+        let local = self.names.local.clone().map(ChildAddress::LocalName);
+        let cluster = self.name_in_cluster().map(|name| ChildAddress::ClusterName(name.to_owned()));
+        let refs = self.refs.iter().cloned().map(ChildAddress::Ref);
+        local.into_iter().chain(cluster).chain(refs)
+    }
+}
+
+/// Whether an actor is a supervisor below an owner, and `Ref`s hold casts for its children, for example during a backoff.
+pub(crate) fn has_casts_for_children(node: &Node, actor: &Core) -> bool {
+    is_supervisor(actor)
+        && Branch::of(node, actor.pid())
+            .is_some_and(|branch| branch.addresses.have_queued_casts(node))
+}
