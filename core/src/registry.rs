@@ -158,6 +158,14 @@ impl RegistryPort for NodeRegistry {
         node.names().is_in_doubt(name, last)
     }
 
+    fn finished_owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
+        node.names().finished_owner(name)
+    }
+
+    fn awaits_release(&self, node: &Node, name: &str) -> bool {
+        node.names().awaits_release(name)
+    }
+
     fn count_values(&self, node: &Node) -> usize {
         let count = node.names().count_values();
         #[cfg(feature = "keyed")]

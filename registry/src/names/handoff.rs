@@ -13,7 +13,7 @@ use starlings_runtime::service::{Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::Instant;
 
-use super::standby::is_supervised;
+use super::standby::{Watchers, is_supervised};
 use super::{Names, NamesError, candidates};
 use crate::key::{Key, Metadata};
 use crate::proto::names::{News, State, Value};
@@ -27,14 +27,21 @@ const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
 pub(super) struct Successors(Mutex<OrdMap<(Key, u64), Arc<Handoff>>>);
 
 impl Successors {
-    /// Handles the state machine's pending [`News`] about handoff values.
-    pub(super) fn handle_news(&self, node: &Node, scope: &str, state: &mut State) {
+    /// Handles the state machine's pending [`News`].
+    pub(super) fn handle_news(
+        &self,
+        node: &Node,
+        scope: &str,
+        watchers: &Watchers,
+        state: &mut State,
+    ) {
         let mut all = state.take_news();
         while !all.is_empty() {
             for news in all {
                 match news {
                     News::Values(name) => self.deliver_values(node, state, name),
                     News::Metadata(_) => {}
+                    News::Finished(name) => watchers.notify(&name),
                     News::Overdue(name) if is_supervised(node, scope, name.as_str()) => {
                         state.route_values(&name);
                     }
@@ -139,11 +146,15 @@ impl Names {
     }
 
     fn on_exit(&self, actor: &(Key, u64)) {
-        self.0.apply(|state, _, _| {
+        self.0.apply(|state, now, outbox| {
             let handoff = self.0.effects().successors.0.lock().remove(actor);
+            let has_finished = handoff.as_ref().is_some_and(|handoff| handoff.has_finished());
             let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
             let values = left.map(|encoded| Value { key: String::new(), encoded });
             state.hand_on(&actor.0, values.collect());
+            if has_finished {
+                state.finish(now, &actor.0, actor.1, outbox);
+            }
         });
     }
 

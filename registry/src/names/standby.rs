@@ -79,6 +79,21 @@ impl Names {
         self.0.apply(|state, now, _| state.is_in_doubt(now, last, all.iter().map(|(pid, _)| pid)))
     }
 
+    /// The last owner of a free name, if its release said that it has finished.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn finished_owner(&self, name: &str) -> Option<AnyPid> {
+        let name = Key::new(name).ok()?;
+        self.0.read(|state| state.finished_owner(&name).cloned())
+    }
+
+    /// Whether the exit of a name's owner is known, and its release has yet to arrive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_release(&self, name: &str) -> bool {
+        Key::new(name).is_ok_and(|name| self.0.read(|state| state.awaits_release(&name)))
+    }
+
     /// Makes a supervisor a candidate for a name. Returns `None` if the name is invalid.
     #[doc(hidden)]
     #[must_use]

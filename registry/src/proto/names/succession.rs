@@ -39,6 +39,8 @@ pub enum News {
     /// Casts have waited on this node for 30 s, during which their name has had no owner. They are kept unless the
     /// caller [drops](State::drop_backlog) them.
     Overdue(Key),
+    /// The last owner of a free name has finished its work.
+    Finished(Key),
 }
 
 impl State {
@@ -116,7 +118,7 @@ impl State {
     /// facts.
     #[must_use]
     pub fn expected(&self, name: &Key) -> Option<Duration> {
-        let is_unannounced = self.unwithdrawn.contains_key(name);
+        let is_unannounced = self.awaits_release(name);
         self.handoffs.expected(name).or_else(|| is_unannounced.then_some(Duration::ZERO))
     }
 

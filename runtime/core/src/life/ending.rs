@@ -212,9 +212,7 @@ impl Drop for ExitNotifier {
 type Spawner = (SpawnReply, Option<SpawnError>);
 
 fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {
-    if spawner.is_none() {
-        crate::supervisor::report_if_finished(node, cell.core(), &reason);
-    }
+    crate::supervisor::settle_finish(cell.core(), &reason, spawner.is_none());
     if node.tear_down(cell, cell.core().lane(), reason) {
         node.counters().note_exited();
     }

@@ -37,7 +37,6 @@ use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 use crate::stored::StoreError;
-use crate::supervisor::Finish;
 
 /// The largest value that an actor can hand off to its successor, in encoded bytes. A larger value is refused.
 ///
@@ -151,8 +150,8 @@ struct State {
     is_idle: bool,
     /// Whether the instance has lost its name, its shard or its saved state.
     is_superseded: bool,
-    /// How the instance has stopped itself. An earlier request to stop may still decide its exit reason.
-    finish: Option<Finish>,
+    /// Whether the instance has finished its work. This is provisional until it has exited.
+    has_finished: bool,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
@@ -354,6 +353,13 @@ impl Handoff {
         self.state.lock().exit().is_some_and(|exit| !exit.is_flushing)
     }
 
+    /// Whether a supervised instance that has exited has finished its work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_finished(&self) -> bool {
+        self.state.lock().has_finished
+    }
+
     /// Whether the actor has calls that it has started to handle, but has not answered.
     #[must_use]
     pub fn owes_replies(&self) -> bool {
@@ -525,16 +531,8 @@ impl Handoff {
         self.name.get().cloned()
     }
 
-    pub(crate) fn note_finish(&self, finish: Finish) {
-        self.state.lock().finish.get_or_insert(finish);
-    }
-
-    /// How an instance that exits for this reason has finished its work, if it has.
-    pub(crate) fn finish(&self, reason: &ExitReason) -> Option<Finish> {
-        if *reason == ExitReason::Normal {
-            return Some(Finish::Normal);
-        }
-        self.state.lock().finish.filter(|_| *reason == ExitReason::Shutdown)
+    pub(crate) fn set_finished(&self, has_finished: bool) {
+        self.state.lock().has_finished = has_finished;
     }
 
     /// It is displayed as `kind/key` for a keyed actor, and as the cluster name for a singleton.

@@ -172,6 +172,20 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         false
     }
 
+    /// The last owner of a free name, if its release said that it has finished.
+    #[doc(hidden)]
+    fn finished_owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
+        let _ = (node, name);
+        None
+    }
+
+    /// Whether the exit of a name's owner is known, and its release has yet to arrive.
+    #[doc(hidden)]
+    fn awaits_release(&self, node: &Node, name: &str) -> bool {
+        let _ = (node, name);
+        false
+    }
+
     /// The number of handoff values that this node holds, and that are not known to be on another node.
     fn count_values(&self, node: &Node) -> usize {
         let _ = node;

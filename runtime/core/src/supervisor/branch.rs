@@ -18,7 +18,7 @@ use crate::routing::reservation::{ChildAddress, Reservation};
 #[derive(Debug)]
 pub(super) struct Branch {
     node: Node,
-    pub(super) reports: Reports,
+    reports: Reports,
     /// Empty unless the supervisor is below an owner.
     pub(super) addresses: Addresses,
     above: Option<Above>,
@@ -26,6 +26,7 @@ pub(super) struct Branch {
     left: Mutex<Vec<Left>>,
     /// The reservations that this supervisor passes on when it exits.
     leaving: Mutex<Vec<Reservation>>,
+    is_stopping: AtomicBool,
     has_given_up: AtomicBool,
 }
 
@@ -59,6 +60,7 @@ impl Branch {
             addresses: Addresses::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
             has_given_up: AtomicBool::new(false),
         });
         branches.0.lock().insert(branch.reports.supervisor().serial(), Arc::downgrade(&branch));
@@ -81,6 +83,16 @@ impl Branch {
 
     pub(super) fn leave(&self, reservations: impl Iterator<Item = Reservation>) {
         self.leaving.lock().extend(reservations);
+    }
+
+    pub(super) fn note_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this supervisor, or one above it, has begun to stop its children.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+            || self.above.as_ref().is_some_and(|above| above.branch.is_stopping())
     }
 
     pub(super) fn note_given_up(&self) {

@@ -1,15 +1,14 @@
 //! Makes the restart policy of a singleton apply to the whole cluster.
 //!
-//! A singleton that has finished says so as it releases its name, through a report that its supervisor reads even while it
-//! starts or stops. The supervisor stays among the candidates for the name, with the standing [`Turns::FINISHED`]. A standby
-//! that sees this while the name is free treats its own child as finished, and announces the same. When the singleton is
-//! started again, all of them become standbys.
+//! A singleton that has finished says so in the release of its name. Each supervisor that sees this treats its own child as
+//! finished, and stays among the candidates with the standing [`Turns::FINISHED`]. When the singleton is started again, all
+//! of them become standbys.
 //!
-//! Invariant: the supervisor of a singleton that can finish keeps the first turn until that child has exited, even during a
-//! shutdown. The standbys therefore wait for the outcome, for up to one turn.
+//! The standing informs supervisors that start later, and those of release 0.1.4. It also covers the exits that only the
+//! supervisor can judge, such as a stop from outside. For these, the singleton's supervisor keeps the first turn until that
+//! child has exited, even during a shutdown.
 
 use super::branch::Branch;
-use super::reports::Report;
 use super::{Supervisor, is_supervisor};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
@@ -20,38 +19,35 @@ use crate::proto::supervision::{ChildKey, Input, Restart, Sight, Standing, TURN,
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
-/// The reason with which a singleton has stopped itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Finish {
-    Normal,
-    /// While its supervisor or its node stops, this may also mean that it has abandoned its work.
-    Shutdown,
-}
-
-/// Called when an actor stops itself.
+/// Called when an actor stops itself. An earlier request to stop may still decide its exit reason.
 #[inline]
 pub(crate) fn note_own_stop(actor: &Core, reason: &ExitReason) {
     if actor.is_supervised()
         && let Some(handoff) = actor.handoff()
+        && (*reason == ExitReason::Normal
+            || (*reason == ExitReason::Shutdown && is_undisturbed(actor)))
     {
-        if *reason == ExitReason::Normal {
-            handoff.note_finish(Finish::Normal);
-        } else if *reason == ExitReason::Shutdown && !actor.is_exiting() && !is_supervisor(actor) {
-            handoff.note_finish(Finish::Shutdown);
-        }
+        handoff.set_finished(true);
     }
 }
 
-/// Called just before an actor that has exited releases its names.
-pub(crate) fn report_if_finished(node: &Node, actor: &Core, reason: &ExitReason) {
+/// Whether neither an actor, its supervisor nor its node is stopping. Otherwise, its `Shutdown` may mean that it has abandoned
+/// its work. The state of a supervisor on another node is unknown.
+fn is_undisturbed(actor: &Core) -> bool {
+    let Some(node) = actor.pid().home().owner() else { return false };
+    let branch = actor.parent().and_then(|parent| Branch::of(&node, parent));
+    let is_settling = actor.handoff().is_some_and(|handoff| handoff.is_settling());
+    let is_stopping = actor.is_exiting() || is_settling || node.is_leaving();
+    !is_stopping && !is_supervisor(actor) && branch.is_some_and(|branch| !branch.is_stopping())
+}
+
+/// Decides whether an actor that has exited has finished, just before it releases its names.
+pub(crate) fn settle_finish(actor: &Core, reason: &ExitReason, has_started: bool) {
     if actor.is_supervised()
-        && let Some(parent) = actor.parent()
         && let Some(handoff) = actor.handoff()
-        && let Some(finish) = handoff.finish(reason)
-        && let Some((_, name)) = handoff.name()
-        && let Some(branch) = Branch::of(node, parent)
     {
-        branch.reports.push(Report::Finished { pid: actor.pid().clone(), name, finish });
+        let has_stopped_itself = *reason == ExitReason::Shutdown && handoff.has_finished();
+        handoff.set_finished(has_started && (*reason == ExitReason::Normal || has_stopped_itself));
     }
 }
 
@@ -97,37 +93,44 @@ impl Supervisor {
         self.has_finished(key) || (is_alive && self.can_finish(key))
     }
 
-    /// Handles [`Report::Finished`].
-    pub(super) fn on_finished(&mut self, pid: AnyPid, name: &str, finish: Finish, cx: &Cx<Self>) {
-        // A running supervisor judges a `Shutdown` when it reads the exit, and by then it knows of any drain.
-        if finish == Finish::Shutdown && (!self.state.is_initializing() || cx.node().is_leaving()) {
-            return;
-        }
+    /// The instance whose release of the child's name said that it has finished.
+    fn finished_owner(&self, key: ChildKey, cx: &Cx<Self>) -> Option<AnyPid> {
+        let watched = self.watched_names.get(&key).filter(|_| self.can_finish(key))?;
+        cx.node().registry()?.finished_owner(cx.node(), &watched.name)
+    }
 
-        let has_name = |key: &ChildKey| {
-            self.records.get(key).is_some_and(|record| record.spec.name_in_cluster() == Some(name))
-        };
-        let starting = || self.cancels.keys().copied().find(has_name);
-        let key = self.state.children().by_pid(&pid).or_else(starting);
-        let Some(key) = key.filter(|key| self.can_finish(*key)) else { return };
+    /// Whether the name only looks free, because the news of an exit has overtaken the release.
+    pub(super) fn awaits_release(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        let watched = self.watched_names.get(&key).filter(|_| self.can_finish(key));
+        let Some((watched, names)) = watched.zip(cx.node().registry()) else { return false };
+        names.awaits_release(cx.node(), &watched.name)
+    }
 
-        self.become_candidate(key, cx);
-        if let Some(watched) = self.watched_names.get_mut(&key) {
-            watched.instance = Some(pid);
+    /// Learns of the finish of this supervisor's child from the release, because no exit is read during a start or a stop.
+    pub(super) fn note_own_release(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        if !self.has_finished(key)
+            && let Some(pid) = self.finished_owner(key, cx)
+            && let Some(watched) = self.watched_names.get_mut(&key)
+            && watched.instance == Some(pid)
+        {
             watched.was_interrupted = false;
+            self.announce_finished(key);
         }
-        self.announce_finished(key);
-        self.set_alarm(cx);
+    }
+
+    /// Whether a child on another node has finished, even if that node was lost before it could report the exit.
+    pub(super) fn has_finished_remotely(&self, pid: &AnyPid, cx: &Cx<Self>) -> bool {
+        let has_finished =
+            |key| self.has_finished(key) || self.finished_owner(key, cx).as_ref() == Some(pid);
+        !pid.is_local() && self.state.children().by_pid(pid).is_some_and(has_finished)
     }
 
     /// Records that a singleton has started under this supervisor. The instance may have finished already.
     pub(super) fn note_run(&mut self, key: ChildKey, pid: &AnyPid) {
         let can_finish = self.can_finish(key);
         let Some(watched) = self.watched_names.get_mut(&key) else { return };
-        if watched.instance.replace(pid.clone()).as_ref() == Some(pid) {
-            return;
-        }
 
+        watched.instance = Some(pid.clone());
         watched.is_finished = false;
         if can_finish {
             watched.candidacy.outlast_drain();
@@ -211,7 +214,7 @@ impl Supervisor {
         self.check_name(key, cx);
     }
 
-    /// Whether another supervisor announces that this child has finished, and this one has yet to follow.
+    /// Whether this child has finished under another supervisor, and this one has yet to follow.
     pub(super) fn has_finished_elsewhere(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
         let spec = self.records.get(&key).map(|record| &record.spec);
         let name =
@@ -221,7 +224,7 @@ impl Supervisor {
         !self.has_finished(key)
             && self.turns.standing(key) != Some(Standing::Holder)
             && names.owner(cx.node(), name).is_none()
-            && is_announced_as_finished(cx.node(), name)
+            && (self.finished_owner(key, cx).is_some() || is_announced_as_finished(cx.node(), name))
     }
 
     /// Whether the first start of a temporary singleton failed only because it runs, or has run, on another node.

@@ -72,6 +72,10 @@ impl Supervisor {
         self.note_planned_stop(about, &input);
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
+        if self.state.is_shutting_down() {
+            self.branch.note_stopping();
+        }
+
         // Do this before performing the outputs, so that the next placement does not count this child.
         if let Some(key) = about.filter(|key| !self.is_active(*key)) {
             self.release_assignment(key);
@@ -108,7 +112,6 @@ impl Supervisor {
                     self.turns.note_changed(key);
                     self.start_standby_if_due(key, cx);
                 }
-                Report::Finished { pid, name, finish } => self.on_finished(pid, &name, finish, cx),
                 Report::FinishedElsewhere(key) => {
                     self.handle_input(Input::FinishedElsewhere { key }, cx);
                 }

@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::finished::Finish;
 use super::send_event;
 use crate::actor::info::Info;
 use crate::error::SpawnError;
@@ -35,9 +34,7 @@ pub(super) enum Report {
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
-    /// A local singleton has finished, and is about to release its name. This may precede the report of its start.
-    Finished { pid: AnyPid, name: Arc<str>, finish: Finish },
-    /// Another supervisor has announced that the singleton has finished.
+    /// The singleton has finished under another supervisor.
     FinishedElsewhere(ChildKey),
 }
 

@@ -128,6 +128,7 @@ impl Supervisor {
     /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether it is this supervisor's
     /// turn to start the child.
     pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        self.note_own_release(key, cx);
         if self.has_finished(key) {
             self.check_finished_name(key, cx);
             return false;
@@ -156,6 +157,10 @@ impl Supervisor {
             watched.candidacy.publish(standing as u8);
         }
         self.set_alarm(cx);
+
+        if self.awaits_release(key, cx) {
+            return false;
+        }
         if self.has_finished_elsewhere(key, cx) {
             self.reports.push(Report::FinishedElsewhere(key));
             return false;
