@@ -368,3 +368,49 @@ fn claims_that_a_node_sees_are_bounded() {
         "the claim beyond the limit is ignored"
     );
 }
+
+#[test]
+fn a_finish_arrives_with_the_release_and_outlasts_its_node_until_it_expires() {
+    let name = key("n");
+    let owner = pid("a", 1);
+    let mut nodes = [scope("a"), scope("b")];
+    register(&mut nodes[0], NOW, "n", &owner).unwrap();
+    connect(NOW, &mut nodes);
+
+    nodes[0].finish(NOW, &name, owner.serial(), &mut Vec::new());
+    for node in &mut nodes {
+        node.handle(NOW, Input::Ended(&owner), &mut Vec::new());
+    }
+    assert!(nodes[1].awaits_release(&name));
+    assert!(!nodes[0].has_left());
+
+    settle(NOW, &mut nodes);
+    nodes[1].handle(NOW, Input::Ended(&owner), &mut Vec::new());
+    assert!(!nodes[1].awaits_release(&name));
+
+    nodes[1].handle(NOW, Input::Down(owner.instance()), &mut Vec::new());
+    for node in &mut nodes {
+        node.handle(NOW, Input::Elapsed, &mut Vec::new());
+        assert_eq!(node.finished_owner(&name), Some(&owner));
+
+        node.handle(Duration::from_secs(30), Input::Elapsed, &mut Vec::new());
+        assert_eq!(node.finished_owner(&name), None);
+    }
+    assert_eq!(nodes[0].names_of(&owner).count(), 0);
+}
+
+#[test]
+fn a_new_owner_ends_a_finish() {
+    let name = key("n");
+    let owner = pid("a", 1);
+    let mut nodes = [scope("a"), scope("b")];
+    register(&mut nodes[0], NOW, "n", &owner).unwrap();
+    nodes[0].finish(NOW, &name, owner.serial(), &mut Vec::new());
+    connect(NOW, &mut nodes);
+    assert_eq!(nodes[1].finished_owner(&name), Some(&owner));
+
+    register(&mut nodes[1], NOW, "n", &pid("b", 1)).unwrap();
+    settle(NOW, &mut nodes);
+    assert!(nodes.iter().all(|node| node.finished_owner(&name).is_none()));
+    assert_eq!(nodes[0].names_of(&owner).count(), 0);
+}

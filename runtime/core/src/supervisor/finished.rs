@@ -22,13 +22,20 @@ use crate::remote::carrier::BoxFuture;
 /// Called when an actor stops itself. An earlier request to stop may still decide its exit reason.
 #[inline]
 pub(crate) fn note_own_stop(actor: &Core, reason: &ExitReason) {
-    if actor.is_supervised()
+    if has_supervisor(actor)
         && let Some(handoff) = actor.handoff()
         && (*reason == ExitReason::Normal
             || (*reason == ExitReason::Shutdown && is_undisturbed(actor)))
     {
         handoff.set_finished(true);
     }
+}
+
+/// A child of a supervisor on another node is recognized by its shutdown time.
+#[inline]
+fn has_supervisor(actor: &Core) -> bool {
+    let has_remote_parent = || actor.parent().is_some_and(|parent| !parent.is_local());
+    actor.is_supervised() || (has_remote_parent() && actor.shutdown().is_some())
 }
 
 /// Whether neither an actor, its supervisor nor its node is stopping. Otherwise, its `Shutdown` may mean that it has abandoned
@@ -43,7 +50,7 @@ fn is_undisturbed(actor: &Core) -> bool {
 
 /// Decides whether an actor that has exited has finished, just before it releases its names.
 pub(crate) fn settle_finish(actor: &Core, reason: &ExitReason, has_started: bool) {
-    if actor.is_supervised()
+    if has_supervisor(actor)
         && let Some(handoff) = actor.handoff()
     {
         let has_stopped_itself = *reason == ExitReason::Shutdown && handoff.has_finished();

@@ -85,6 +85,63 @@ fn a_singleton_that_finishes_while_its_supervisor_starts_or_stops_runs_once() {
 }
 
 #[test]
+fn a_placed_singleton_runs_once_without_an_announcement_from_its_supervisor() {
+    for case in ["late", "killed", "start", "stop"] {
+        seeds(2).run(async |world| {
+            let [a, b, c] = world.start(["a", "b", "c"], host).await?;
+            let ledger = Ledger::new();
+            let on_c = Placement::FirstOf(vec![c.name().clone()]);
+            let child = ledger.plan("payout").placed(on_c).cluster_name("payout").transient();
+            let tree = Supervisor::one_for_one().child(child);
+
+            let start_time = if case == "start" { secs(10) } else { secs(0) };
+            let slow = Plan { start_time, ..Ledger::new().plan("slow").slow(secs(4)) };
+            let first = tree.clone().child(slow.child().start_timeout(secs(11)));
+            let top = a.spawn::<Supervisor>(first).timeout(secs(20)).start();
+            sleep(ms(500)).await;
+            tree.start(&b).await?;
+            sleep(ms(500)).await;
+
+            match case {
+                "late" | "killed" => world.pause(&a),
+                "stop" => a.stop(&top, ExitReason::Shutdown),
+                _ => {}
+            }
+            ledger.one("payout").finish()?;
+            sleep(secs(1)).await;
+            if case == "killed" {
+                world.kill(&a);
+            }
+
+            sleep(secs(12)).await;
+            assert_eq!(ledger.with(|entries| entries.starts.len()), 1, "{case}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_singleton_runs_once_if_its_node_dies_as_soon_as_the_name_is_free() {
+    seeds(5).run(async |world| {
+        let nodes = world.start(["a", "b"], host).await?;
+        let ledger = Ledger::new();
+        let child = ledger.plan("payout").child().cluster_name("payout").transient();
+        super::singletons::start_on_each(&nodes, &child).await?;
+        world.delay(&nodes[0], &nodes[1], ms(1)..=ms(200));
+
+        ledger.one("payout").finish()?;
+        while nodes[1].names().whereis("payout").is_some() {
+            sleep(ms(1)).await;
+        }
+        world.power_off(&nodes[0]);
+
+        sleep(secs(40)).await;
+        assert_eq!(ledger.with(|entries| entries.starts.len()), 1);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together() {
     for boot_time in [secs(0), secs(5)] {
         seeds(2).run(async |world| {
