@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{Phase, backoff_delay};
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,
@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::Settings;
 use super::attempts::Attempts;
 use super::keeper::{Finishing, SlotsTaken};
-use crate::attached::{Leaving, Stop, intercept_stop, leaving};
+use crate::attached::{Leaving, Stop, intercept_stop};
 use crate::draining::within_drain;
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
@@ -137,7 +137,10 @@ impl WorkerActor {
         };
         // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
         if matches!(settings.source, Source::Queue(_)) {
-            cx.task(leaving(node));
+            cx.task(async move {
+                node.state_waiters().until(|| node.is_past_requests(Phase::Refuse)).await;
+                Leaving
+            });
         }
         cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
         intercept_stop(cx);

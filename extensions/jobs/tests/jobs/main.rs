@@ -15,6 +15,7 @@ mod drains;
 mod failover;
 mod formats;
 mod gateway;
+mod late_messages;
 mod limits;
 mod listing;
 mod parameters;

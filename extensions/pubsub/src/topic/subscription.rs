@@ -120,7 +120,10 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Stream for Subscription<T> {
         let event = loop {
             match ready!(this.topic.hub().poll(&mut this.reader, context)) {
                 None => return Poll::Ready(None),
-                Some(Ok(Value::Local(event))) => break Some(event),
+                Some(Ok(Value::Local(event))) => {
+                    this.topic.driver.node().count_item_as_work();
+                    break Some(event);
+                }
                 Some(Ok(Value::Remote(event))) => break this.decode(&event),
                 Some(Ok(Value::Diff(_))) => unreachable!("only the rings of presence hold diffs"),
                 Some(Err(Gap::Node(_))) if this.ready_at.get() >= Some(&this.reader.index()) => {}

@@ -5,6 +5,7 @@
 mod actors;
 mod cluster;
 mod common;
+mod drains;
 mod faults;
 mod local;
 mod presence;

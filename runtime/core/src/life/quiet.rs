@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::actor::info::Info;
+use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
 use crate::life::draining::DrainMarker;
 use crate::node::Node;
@@ -100,6 +101,25 @@ impl Watch {
 }
 
 impl Node {
+    /// Makes a drain count the stream item that the running actor is reading as accepted work, and so wait for the next.
+    #[doc(hidden)]
+    pub fn count_item_as_work(&self) {
+        if self.is_draining()
+            && let Some(reader) = current_actor()
+        {
+            self.count_event_as_work(reader);
+        }
+    }
+
+    #[cold]
+    pub(crate) fn count_event_as_work(&self, receiver: u64) {
+        if let Some(record) = self.cell(receiver).and_then(AnyCell::into_record)
+            && !record.activity().is_some_and(Activity::is_built_in)
+        {
+            record.mailbox().report_event();
+        }
+    }
+
     /// Waits, without a time limit, until the actors are quiet. `list` names them before each round, or ends the wait with `None`.
     pub(crate) async fn until_quiet(
         &self,

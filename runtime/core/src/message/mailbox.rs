@@ -159,6 +159,11 @@ impl AnyMailbox {
         state.next_check_at = 0;
     }
 
+    /// Reports a local event to the drains, as if it were a message.
+    pub(crate) fn report_event(&self) {
+        self.locked.lock().state.tell_watches(false);
+    }
+
     /// Whether the actor was asked to stop after the current message.
     pub(crate) fn is_stopping(&self) -> bool {
         matches!(self.locked.lock().state.stop_request, StopRequest::Now(_))

@@ -153,7 +153,11 @@ impl Node {
     ///
     /// Events do not count towards the mailbox's capacity, so send only events that the actor has asked for.
     pub fn notify(&self, pid: &AnyPid, event: impl Event) -> bool {
-        self.push_info(pid, Info::new(event))
+        let is_delivered = self.push_info(pid, Info::new(event));
+        if is_delivered && self.is_draining() {
+            self.count_event_as_work(pid.serial());
+        }
+        is_delivered
     }
 
     /// Like [`Node::notify`], but wakes an idle actor only if `is_urgent` returns `true`. Otherwise the actor handles the

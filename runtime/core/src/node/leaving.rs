@@ -178,10 +178,15 @@ impl Node {
                 let _ = (&mut first_work).await;
             }
         };
-        self.drain_phase(Phase::Tasks, tasks).await;
+        let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
 
-        self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        let is_work_done = self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        if is_work_done && !are_tasks_done {
+            // The last jobs may have sent messages after the actors were quiet.
+            self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
+        }
+
         // If the work was cut off, the singletons must not wait for the actors that stop before them.
         let mut singletons = self.movable_singletons();
         singletons.retain(|cell| !self.is_exempt_from_drain(cell));
@@ -197,17 +202,13 @@ impl Node {
         self.wait_for_postponed(actors).await;
     }
 
-    /// Completes if other nodes give keyed actors or singletons more work while the first is slow. The new work may be as slow,
-    /// and only a move ends its admission. Singletons that owe replies then begin to move at once.
+    /// Completes when the work under way is slow, and another node sends more to a keyed actor or a singleton. Only a move
+    /// stops those from accepting work, so the singletons that owe replies then begin to move.
     async fn until_moves_are_urgent(&self) {
         self.timeout(SLOW_WORK_MIN, pending::<()>()).await;
-        let callers = Arc::<Watch>::default();
         let mut routed = self.program_actors();
         routed.retain(|cell| cell.core().handoff().is_some());
-        callers.add(&routed);
-        while !callers.has_remote_senders() {
-            self.timeout(LINGER, pending::<()>()).await;
-        }
+        self.until_remote_message(&routed).await;
 
         routed.retain(|cell| {
             self.has_standby(&**cell)
@@ -216,8 +217,8 @@ impl Node {
         drop(self.hand_over(&routed));
     }
 
-    /// Runs a phase until its limit. Even without any time, the phase is polled once.
-    async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) {
+    /// Runs a phase until its limit, and returns whether it has finished. Even without any time, the phase is polled once.
+    async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) -> bool {
         let is_last = phase == Phase::Refuse;
         let limit: Limit = if is_last { Schedule::end_of_work } else { Schedule::end_of_admission };
         let cut_off = async {
@@ -231,26 +232,42 @@ impl Node {
             } else {
                 tracing::info!(%node, phase, step, "a phase of the drain is late; its work continues during the next phase");
             }
+            false
         };
-        first(self.run_phase(phase, own), cut_off).await;
+        let finish = async {
+            self.run_phase(phase, own).await;
+            true
+        };
+        first(finish, cut_off).await
     }
 
     /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
     /// move earlier if other nodes keep giving them work.
     async fn finish_accepted_work(&self) {
-        self.0.requests.until_finished().await;
         // The reader of a session may just have admitted a call.
         self.timeout(POLL_INTERVAL, pending::<()>()).await;
 
-        let callers = Arc::<Watch>::default();
-        callers.add(&self.movable_singletons());
-        let unless_called = || (!callers.has_remote_senders()).then(|| self.program_actors());
-        self.until_quiet(Scope::Node, &unless_called).await;
+        let watched = self.movable_singletons();
+        first(self.until_program_is_quiet(), self.until_remote_message(&watched)).await;
 
         let singletons = self.movable_singletons();
-        if !singletons.is_empty() || callers.has_remote_senders() {
+        if !singletons.is_empty() || !watched.is_empty() {
             self.hand_over(&singletons).await;
-            self.until_quiet(Scope::Node, &|| Some(self.program_actors())).await;
+            self.until_program_is_quiet().await;
+        }
+    }
+
+    async fn until_program_is_quiet(&self) {
+        self.0.requests.until_finished().await;
+        self.until_quiet(Scope::Node, &|| Some(self.program_actors())).await;
+    }
+
+    /// Waits until another node sends a message to one of these actors.
+    async fn until_remote_message(&self, actors: &Members) {
+        let watch = Arc::<Watch>::default();
+        watch.add(actors);
+        while !watch.has_remote_senders() {
+            self.timeout(LINGER, pending::<()>()).await;
         }
     }
 

@@ -15,6 +15,7 @@ use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, watch};
 
 use super::Node;
+use super::phases::Phase;
 use crate::remote::sender::current_actor;
 
 tokio::task_local! {
@@ -64,6 +65,15 @@ impl Node {
         let under_way = self.0.requests.under_way.subscribe();
         self.begin_shutdown();
         under_way
+    }
+
+    /// Whether the shutdown has begun, and the program's requests, which may need new jobs or singletons, have finished.
+    /// From the phase `latest` on, requests no longer count.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_past_requests(&self, latest: Phase) -> bool {
+        self.is_leaving()
+            && (self.0.requests.under_way.is_closed() || self.0.progress.has_reached(latest))
     }
 
     /// Ends the subscriptions of topics, and the streams of changes to presence, tables and caches, unless an actor, its task, a

@@ -6,6 +6,7 @@ use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::node::journal::Topic;
+use crate::node::phases::Phase;
 use crate::node::registry::{Candidacy, RegistryPort};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
@@ -125,7 +126,7 @@ impl Supervisor {
         else {
             return false;
         };
-        if cx.node().is_leaving() && !self.owes_outcome(key) {
+        if cx.node().is_past_requests(Phase::Move) && !self.owes_outcome(key) {
             self.withdraw(key);
             return false;
         }

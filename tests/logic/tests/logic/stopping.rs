@@ -8,7 +8,7 @@ use std::time::Duration;
 use starlings::actors::Items;
 use starlings::prelude::*;
 use starlings_fixtures::world::{mesh, start_with};
-use starlings_fixtures::{ms, secs, simulate};
+use starlings_fixtures::{ms, secs, simulate, supervise};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
@@ -20,6 +20,9 @@ struct Tally {
 
 #[derive(Debug)]
 struct Tick(Pid<Stage>);
+
+#[derive(Debug)]
+struct Countdown(u32);
 
 struct Stage {
     tally: Arc<Tally>,
@@ -77,6 +80,15 @@ impl Stage {
         let _ = tick.0.bounce(cx.pid(), 1);
     }
 
+    #[info]
+    async fn count_down(&self, left: Countdown, cx: &mut Cx<Self>) {
+        sleep(ms(100)).await;
+        self.tally.hops.fetch_add(1, SeqCst);
+        if left.0 > 1 {
+            cx.node().notify(cx.pid().any(), Countdown(left.0 - 1));
+        }
+    }
+
     #[cast]
     fn hang_at_exit(&mut self) {
         self.hangs = true;
@@ -102,9 +114,9 @@ impl Desk {
     }
 
     #[call]
-    fn request(&self, reply: Reply<()>, cx: &mut Cx<Self>) {
+    fn request(&self, time: Duration, reply: Reply<()>, cx: &mut Cx<Self>) {
         cx.task(async move {
-            sleep(secs(10)).await;
+            sleep(time).await;
             reply.send(());
         });
     }
@@ -297,7 +309,9 @@ fn a_rolling_restart_fails_no_request_of_ten_seconds_beside_open_streams() {
             let mut calls = Vec::new();
             while !stop.is_finished() {
                 for desk in desks.clone() {
-                    calls.push(world.spawn(async move { desk.request().timeout(secs(30)).await }));
+                    calls.push(
+                        world.spawn(async move { desk.request(secs(10)).timeout(secs(30)).await }),
+                    );
                 }
                 sleep(ms(500)).await;
             }
@@ -306,5 +320,48 @@ fn a_rolling_restart_fails_no_request_of_ten_seconds_beside_open_streams() {
                 assert_eq!(call.await.unwrap(), Ok(()));
             }
         }
+    });
+}
+
+#[test]
+fn a_drain_waits_for_the_events_that_handlers_send() {
+    simulate(async |world| {
+        let (node, tally) = (draining(&world).await, Arc::default());
+        node.notify(stage(&node, &tally).await.any(), Countdown(30));
+        node.shutdown().await;
+        assert_eq!(tally.hops.load(SeqCst), 30);
+    });
+}
+
+#[test]
+fn a_request_that_never_ends_fails_no_call_to_a_singleton() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(6))).await;
+        for node in [&a, &b] {
+            supervise(node, spec::<Desk>(ms(0)).cluster_name("desk")).await;
+            sleep(ms(500)).await;
+        }
+        let desk = b.names().get::<Desk>("desk");
+
+        let _requests = a.drain_with_requests();
+        sleep(secs(4)).await;
+        for _ in 0..5 {
+            assert_eq!(desk.request(ms(700)).await, Ok(()));
+        }
+    });
+}
+
+#[test]
+fn a_request_reaches_a_singleton_whose_node_has_stopped_at_the_same_time() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+        for node in [&a, &b] {
+            supervise(node, spec::<Desk>(ms(0)).cluster_name("desk")).await;
+            sleep(ms(500)).await;
+        }
+
+        let _requests = b.drain_with_requests();
+        a.shutdown().await;
+        assert_eq!(b.names().get::<Desk>("desk").hops().await, Ok(0));
     });
 }
