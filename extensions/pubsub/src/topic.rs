@@ -100,6 +100,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
             (state.publish(&self.source(), encoded), evicted)
         });
         let (losses, _evicted) = published.map_err(|_| TopicError::Closed)?;
+        self.driver.node().note_more_work();
+
         let description = "the events did not fit into the queue for another node";
         for (source, count) in losses {
             report_loss(self.driver.node(), &source, "TopicOverloaded", description, count, "");

@@ -78,7 +78,7 @@
 //! | `Node::end_requests` | ends the streams that request handlers read, before a shutdown |
 //! | `Node::drain_with_requests` | begins a shutdown whose drain waits for the program's requests |
 //! | `Node::is_past_requests` | whether those requests have finished |
-//! | `Node::count_item_as_work` | makes a drain wait for an actor that reads a backlog from a stream |
+//! | `Node::note_more_work` | tells a drain of work outside of the mailboxes |
 //! | `Node::is_draining` | whether the shutdown has begun with a drain |
 //! | `Cx::serve_until_stopped` | lets an actor accept calls during a drain, which does not wait for them |
 //! | `Spawn::stopped_by_owner` | leaves it to the spawner to stop an actor at a shutdown |

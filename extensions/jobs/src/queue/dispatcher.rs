@@ -290,6 +290,7 @@ impl Dispatcher {
     #[info]
     fn ticked(&mut self, _tick: Tick, cx: &mut Cx<Self>) {
         self.workers.on_tick(None, cx);
+        self.workers.note_leaving_nodes();
         if self.ordering.is_some() {
             // A lease would hold up the lines of healthy actors. It is not needed, because a mailbox keeps two deliveries apart.
             self.workers.roster.end_leases(|worker| !is_connected(cx.node(), &worker.node));

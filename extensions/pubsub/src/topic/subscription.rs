@@ -121,7 +121,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Stream for Subscription<T> {
             match ready!(this.topic.hub().poll(&mut this.reader, context)) {
                 None => return Poll::Ready(None),
                 Some(Ok(Value::Local(event))) => {
-                    this.topic.driver.node().count_item_as_work();
+                    this.topic.driver.node().note_more_work();
                     break Some(event);
                 }
                 Some(Ok(Value::Remote(event))) => break this.decode(&event),

@@ -101,13 +101,13 @@ impl Watch {
 }
 
 impl Node {
-    /// Makes a drain count the stream item that the running actor is reading as accepted work, and so wait for the next.
+    /// Tells a drain that the running actor has sent or taken work that passes through no mailbox, so that more may follow.
     #[doc(hidden)]
-    pub fn count_item_as_work(&self) {
+    pub fn note_more_work(&self) {
         if self.is_draining()
-            && let Some(reader) = current_actor()
+            && let Some(actor) = current_actor()
         {
-            self.count_event_as_work(reader);
+            self.count_event_as_work(actor);
         }
     }
 
