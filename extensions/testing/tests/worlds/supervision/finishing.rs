@@ -133,6 +133,7 @@ fn a_singleton_runs_once_if_its_node_dies_as_soon_as_the_name_is_free() {
         while nodes[1].names().whereis("payout").is_some() {
             sleep(ms(1)).await;
         }
+        world.reset(&nodes[0], &nodes[1]);
         world.power_off(&nodes[0]);
 
         sleep(secs(40)).await;
