@@ -22,6 +22,7 @@ mod leftovers;
 pub(crate) mod postponed;
 pub(crate) mod quiet;
 pub(crate) mod requeue;
+mod rest;
 pub(crate) mod slice;
 pub(crate) mod spawn;
 pub(crate) mod spawn_reply;

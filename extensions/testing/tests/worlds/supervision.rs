@@ -8,6 +8,7 @@ mod passivation;
 mod pending;
 mod random_trees;
 mod singletons;
+mod units;
 
 use part::Part;
 use starlings::{Node, NodeBuilder};

@@ -154,7 +154,8 @@ impl ActorTimers {
             TimerKind::Once { event, .. } => return Some(event),
             TimerKind::Every(period, make) => (period, make),
         };
-        if self.cell.core().has_routed_owner
+        let core = self.cell.core();
+        if (core.has_routed_owner || self.node.supervisor_of_unit(core).is_some())
             && let Some(activity) = self.cell.activity()
         {
             activity.note_tick();

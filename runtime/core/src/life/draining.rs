@@ -26,6 +26,9 @@ use crate::supervisor::report_drained;
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
+/// The reason in a drain signal that tells an owner to stop waiting for its children. A node of 0.1.4 never waits for them.
+pub(crate) const SKIP_CHILDREN: ExitReason = ExitReason::Normal;
+
 /// How often a drain looks again at a timer that it holds back, or at a stream that may have become idle.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -154,6 +154,13 @@ impl Node {
         }
     }
 
+    /// The local children of an actor on another node.
+    pub(super) fn children_of_remote(&self, peer: &Peer, parent: u64) -> Vec<Arc<dyn AnyCell>> {
+        let range = (parent, 0)..=(parent, u64::MAX);
+        let serials = Vec::from_iter(peer.children.0.lock().range(range).map(|&(_, child)| child));
+        serials.into_iter().filter_map(|serial| self.cell(serial)).collect()
+    }
+
     /// Handles [`Header::ParentExited`].
     pub(crate) fn on_parent_exited(&self, parent: &AnyPid, reason: &ExitReason, call: CallRef) {
         let range = (parent.serial(), 0)..=(parent.serial(), u64::MAX);

@@ -29,6 +29,7 @@ use crate::life::backlog::{Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory, Verdict};
 use crate::life::hosted::Notice;
+use crate::life::rest::Rest;
 use crate::node::Node;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
@@ -157,6 +158,8 @@ struct State {
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
     work: BusyCount,
+    /// Allocated only for an actor that owns children.
+    rest: Option<Box<Rest>>,
 }
 
 /// What earlier instances have left.
@@ -378,9 +381,22 @@ impl Handoff {
         drop(state);
         let actor = actor?;
         let fill = actor.fill();
-        let node = actor.core().pid().home().owner()?;
-        (fill.is_waiting && fill.postponed == 0 && !node.has_busy_children(actor.core()))
+        (fill.is_waiting && fill.postponed == 0 && !self.has_busy_children(&actor, fill.handled))
             .then_some(fill.handled)
+    }
+
+    fn has_busy_children(&self, actor: &Arc<dyn AnyCell>, handled: u64) -> bool {
+        let Some(node) = actor.core().pid().home().owner() else { return false };
+        if node.supervisor_of_unit(actor.core()).is_none() {
+            return false;
+        }
+
+        let mut rest = self.state.lock().rest.take().unwrap_or_default();
+        let has_work = rest.finds_work(&node, actor, handled);
+        let mut state = self.state.lock();
+        state.rest = Some(rest);
+        // A child may have started a task just before it came to rest.
+        has_work || !state.work.is_zero()
     }
 
     /// Returns the actor's exit reason while the actor is being torn down.

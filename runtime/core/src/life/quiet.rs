@@ -45,10 +45,14 @@ pub(crate) struct Watch {
     timers_held_until: Mutex<Option<Instant>>,
 }
 
-impl Watch {
-    /// Records that the running code sends a message to a member.
-    #[cold]
-    pub(crate) fn note_message(&self, is_remote: bool) {
+/// Is told of each message for the mailboxes that it watches, under their locks.
+pub(crate) trait Watcher: std::fmt::Debug + Send + Sync {
+    /// Records that the running code sends a message.
+    fn note_message(&self, is_remote: bool);
+}
+
+impl Watcher for Watch {
+    fn note_message(&self, is_remote: bool) {
         if is_remote {
             return self.has_remote_senders.store(true, SeqCst);
         }
@@ -59,7 +63,9 @@ impl Watch {
         };
         self.was_passed_on.fetch_or(is_from_inside, SeqCst);
     }
+}
 
+impl Watch {
     pub(crate) fn note_waiting_work(&self) {
         self.has_waiting_work.store(true, SeqCst);
     }
@@ -79,7 +85,7 @@ impl Watch {
             // The lock is released here, because senders take it under the lock of a mailbox.
             let is_new = self.members.lock().insert(cell.core().pid().serial());
             if is_new && let Some(record) = Arc::clone(cell).into_record() {
-                record.mailbox().watch(Arc::downgrade(self));
+                record.mailbox().watch(Arc::<Self>::downgrade(self));
                 has_new = true;
             }
         }

@@ -1,18 +1,22 @@
 //! An owner and the children that it owns form a *unit*, which is busy while any member is, and drains as a whole.
 //!
-//! The members are the local descendants of the owner's supervisor of children, so a nested owner belongs to the outer unit.
+//! The members are the descendants of the owner's supervisor of children, so a nested owner belongs to the outer unit.
 
+mod remote;
+
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
+use crate::life::draining::RECHECK_INTERVAL;
 use crate::life::handoff::Handoff;
-use crate::life::quiet::{Members, Scope, busy_types};
+use crate::life::quiet::{Members, Scope, Watch, busy_types};
 use crate::node::Node;
 use crate::proto::supervision::Shutdown;
-use crate::supervisor::has_casts_for_children;
+use crate::supervisor::{has_casts_for_children, longest_shutdown_time};
 
 /// How the drain of its unit has ended for a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,21 +30,8 @@ pub(crate) enum Drained {
 
 impl Node {
     /// Returns the supervisor of the children that an actor owns.
-    pub(super) fn supervisor_of_unit(&self, owner: &Core) -> Option<Arc<dyn AnyCell>> {
+    pub(crate) fn supervisor_of_unit(&self, owner: &Core) -> Option<Arc<dyn AnyCell>> {
         self.cell(owner.read_bonds(|bonds| bonds.family.own_supervisor)??.get())
-    }
-
-    /// Whether a child that the actor owns has work, other than that of a periodic timer.
-    pub(super) fn has_busy_children(&self, owner: &Core) -> bool {
-        let Some(supervisor) = self.supervisor_of_unit(owner) else { return false };
-        let is_busy = |cell: &Arc<dyn AnyCell>| {
-            let fill = cell.fill();
-            let is_free =
-                fill.is_waiting || cell.activity().is_some_and(Activity::is_handling_tick);
-            !is_free || fill.len + fill.postponed > 0 || has_casts_for_children(self, cell.core())
-        };
-        has_casts_for_children(self, supervisor.core())
-            || self.descendants(supervisor.core()).iter().any(is_busy)
     }
 
     /// Returns the handoff of the nearest ancestor that has one.
@@ -57,7 +48,7 @@ impl Node {
             members.push(Arc::clone(&owner));
             (!owner.core().is_exiting()).then_some(members)
         };
-        let quiet = self.until_quiet(Scope::Owner, &list);
+        let quiet = self.until_unit_quiet(supervisor, Scope::Owner, &list, &|| false);
         // An owner with a backlog may have more work for its children, so their time begins again when it stops.
         if self.timeout(self.time_of_unit(supervisor), quiet).await.is_none()
             && owner.fill().len == 0
@@ -67,22 +58,60 @@ impl Node {
     }
 
     /// Lets the children of an owner that has stopped finish their work together, and records the outcome for each.
-    pub(crate) async fn drain_unit(&self, supervisor: &Core) {
+    /// `expects_start` tells whether the supervisor is going to start a child in time.
+    pub(crate) async fn drain_unit(
+        &self,
+        supervisor: &Core,
+        expects_start: &(dyn Fn() -> bool + Sync),
+    ) {
         if supervisor.drained().is_some_and(|outer| outer != Drained::Quiet) {
             return;
         }
 
         let time = self.time_of_unit(supervisor);
         let list = || Some(self.workers_below(supervisor));
+        let quiet = self.until_unit_quiet(supervisor, Scope::Children, &list, expects_start);
         // Without any time, the children's mailboxes may hold only what the owner's `terminate` has just sent.
         let outcome = if time.is_zero() {
             Drained::OutOfTime
-        } else if self.timeout(time, self.until_quiet(Scope::Children, &list)).await.is_some() {
+        } else if self.timeout(time, quiet).await.is_some() {
             Drained::Quiet
         } else {
             Drained::CutOff
         };
         self.record_drain(supervisor, outcome);
+    }
+
+    /// Waits in turn for the local members, for the casts that wait for a start, and for the remote members, until none of them
+    /// has given the others more work.
+    async fn until_unit_quiet(
+        &self,
+        supervisor: &Core,
+        scope: Scope,
+        list: &(dyn Fn() -> Option<Members> + Sync),
+        expects_start: &(dyn Fn() -> bool + Sync),
+    ) {
+        let awaits_start = || expects_start() && has_casts_for_children(self, supervisor);
+        while let Some(members) = list() {
+            let senders = Arc::<Watch>::default();
+            senders.add(&members);
+            let has_awaited_start = awaits_start();
+            self.until_quiet(scope, list).await;
+            if has_awaited_start || awaits_start() {
+                self.timeout(RECHECK_INTERVAL, pending::<()>()).await;
+                continue;
+            }
+
+            let parents = self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())));
+            let answers = self.ask_remote_members(&parents, scope == Scope::Children);
+            let is_local = answers.is_empty();
+            for answer in answers {
+                let _ = answer.await;
+            }
+            if is_local || !senders.has_remote_senders() {
+                return;
+            }
+        }
     }
 
     fn record_drain(&self, supervisor: &Core, outcome: Drained) {
@@ -107,17 +136,19 @@ impl Node {
             Some(Shutdown::Infinity) => Duration::MAX,
             Some(Shutdown::Brutal) | None => Duration::ZERO,
         });
-        times.max().unwrap_or_default().min(self.work_time_left())
+        times
+            .fold(longest_shutdown_time(self, supervisor), Duration::max)
+            .min(self.work_time_left())
     }
 
-    /// The members whose work is awaited. Supervisors and other built-in actors have their own ways to stop.
     fn workers_below(&self, supervisor: &Core) -> Members {
-        let mut members = self.descendants(supervisor);
-        members.retain(|cell| {
-            !cell.activity().is_none_or(Activity::is_built_in)
-                && cell.core().shutdown() != Some(Shutdown::Brutal)
-        });
-        members
+        workers_among(self.descendants(supervisor))
+    }
+
+    pub(super) fn with_descendants(&self, mut roots: Members) -> Members {
+        let below = Vec::from_iter(roots.iter().flat_map(|root| self.descendants(root.core())));
+        roots.extend(below);
+        roots
     }
 
     fn descendants(&self, ancestor: &Core) -> Members {
@@ -136,4 +167,13 @@ impl Node {
         }
         found
     }
+}
+
+/// The members whose work is awaited. Supervisors and other built-in actors have their own ways to stop.
+fn workers_among(mut members: Members) -> Members {
+    members.retain(|cell| {
+        !cell.activity().is_none_or(Activity::is_built_in)
+            && cell.core().shutdown() != Some(Shutdown::Brutal)
+    });
+    members
 }

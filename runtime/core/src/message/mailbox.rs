@@ -32,7 +32,7 @@ use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 pub(crate) use typed::Mailbox;
 
 use crate::actor::info::Info;
-use crate::life::quiet::Watch;
+use crate::life::quiet::Watcher;
 use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
@@ -152,9 +152,10 @@ impl AnyMailbox {
         }
     }
 
-    /// Reports each further message to a drain.
-    pub(crate) fn watch(&self, watch: Weak<Watch>) {
+    /// Reports each further message, until the watcher is dropped.
+    pub(crate) fn watch(&self, watch: Weak<dyn Watcher>) {
         let state = &mut self.locked.lock().state;
+        state.pressure.watches.retain(|known| known.strong_count() > 0);
         state.pressure.watches.push(watch);
         state.next_check_at = 0;
     }

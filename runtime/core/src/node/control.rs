@@ -9,7 +9,7 @@ use crate::actor::Actor;
 use crate::actor::info::{Event, Info};
 use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
-use crate::life::draining::SKIP_PENDING_REPLIES;
+use crate::life::draining::{SKIP_CHILDREN, SKIP_PENDING_REPLIES};
 use crate::message::trace::CapturedTrace;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::pid::{AnyPid, Pid};
@@ -43,7 +43,7 @@ impl Node {
     /// The time limit and the result are those of [`Node::stop_within`]. Meanwhile, senders get `NoProc`, but events such
     /// as downs and timers still arrive. Messages that a guard still postpones at the end are not handled, and calls among
     /// them fail with `Down(Shutdown)`. An actor that [owns children](crate::Cx::child) closes its mailbox only when they
-    /// have finished their work too, or their longest shutdown time has passed.
+    /// have finished their work too, or their longest shutdown time or half of `within` has passed.
     ///
     /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.
@@ -53,7 +53,18 @@ impl Node {
         let mut ended = self.monitor(&pid);
         self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
         let rest = within / 10;
-        if let Some(down) = self.timeout(within - rest, &mut ended).await {
+        let began = Instant::now();
+        if let Some(down) = self.timeout(within / 2, &mut ended).await {
+            return down.reason;
+        }
+
+        // The children can go on working during the owner's `terminate`, and after it.
+        if pid.is_local() || pid.home().reports_starts() {
+            self.signal(&pid, Signal::Drain { reason: SKIP_CHILDREN });
+        }
+        if let Some(down) =
+            self.timeout((within - rest).saturating_sub(began.elapsed()), &mut ended).await
+        {
             return down.reason;
         }
         self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });

@@ -240,6 +240,9 @@ impl SessionIngress {
             }
             Header::Flush { call } => self.peer.acknowledge(call),
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
+            Header::AwaitChildren { call, from, is_stopping } => {
+                self.node.on_await_children(&self.peer, from, is_stopping, call);
+            }
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
@@ -396,6 +399,7 @@ impl SessionIngress {
             | Header::ParentExited { .. }
             | Header::AwaitExit { .. }
             | Header::AwaitStart { .. }
+            | Header::AwaitChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }

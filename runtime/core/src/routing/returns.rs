@@ -160,6 +160,13 @@ impl Peer {
         answer
     }
 
+    /// Waits until the peer has received all casts that were sent to it so far, on whichever lane, or its session is lost.
+    pub(crate) async fn flush_lanes(self: &Arc<Self>, node: &Node) {
+        if self.has_session() {
+            Receipt::for_next_flush(Arc::clone(self)).confirm(node).await;
+        }
+    }
+
     pub(crate) fn on_returned(
         self: &Arc<Self>,
         node: &Node,

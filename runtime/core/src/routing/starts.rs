@@ -58,8 +58,8 @@ impl Instance {
 }
 
 impl Peer {
-    /// Whether the peer is connected, and knows [`Header::AwaitStart`] and [`Header::ChildRemoved`].
-    pub(super) fn reports_starts(&self) -> bool {
+    /// Whether the peer is connected, and knows [`Header::AwaitStart`] and the two headers after it.
+    pub(crate) fn reports_starts(&self) -> bool {
         self.session().is_some_and(|session| session.schemas.reports_starts)
     }
 

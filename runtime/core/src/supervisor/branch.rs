@@ -4,14 +4,17 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::addresses::Addresses;
 use super::reports::Reports;
+use crate::life::core::Core;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
+use crate::proto::supervision::ChildKey;
 use crate::routing::reservation::{ChildAddress, Reservation};
 
 /// A supervisor's place in the tree of its node. It is dropped after those of all supervisors below it.
@@ -21,6 +24,8 @@ pub(super) struct Branch {
     pub(super) reports: Reports,
     /// Empty unless the supervisor is below an owner.
     pub(super) addresses: Addresses,
+    /// The limited shutdown times of the children that an actor owns, wherever and whether they run.
+    pub(super) shutdown_times: Mutex<OrdMap<ChildKey, Duration>>,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
@@ -57,6 +62,7 @@ impl Branch {
             above: branches.above(node, reports.supervisor().clone()),
             reports,
             addresses: Addresses::default(),
+            shutdown_times: Mutex::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
             has_given_up: AtomicBool::new(false),
@@ -98,6 +104,14 @@ impl Branch {
                 || self.node.cell_of(child).is_none_or(|cell| cell.core().is_exiting())
         })
     }
+}
+
+/// The longest limited shutdown time among the children of an owner's supervisor.
+pub(crate) fn longest_shutdown_time(node: &Node, supervisor: &Core) -> Duration {
+    let branch = Branch::of(node, supervisor.pid());
+    branch
+        .and_then(|branch| branch.shutdown_times.lock().values().copied().max())
+        .unwrap_or_default()
 }
 
 impl Branches {

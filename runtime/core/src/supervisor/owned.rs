@@ -1,10 +1,14 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
+use std::future::poll_fn;
 use std::num::NonZeroU64;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::Poll;
 use std::time::Duration;
 
 use super::child::{ChildSpec, spec};
-use super::{StartChildError, Supervisor, is_supervisor, send_event};
+use super::{StartChildError, Supervisor, is_supervisor, longest_shutdown_time, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
 use crate::life::activity::Activity;
@@ -81,6 +85,33 @@ impl<A: Actor> Cx<A> {
         let serial = NonZeroU64::new(supervisor.any().serial());
         let _ = self.cell().core().with_bonds(|bonds| bonds.family.own_supervisor = serial);
         self.common.own_supervisor().insert(supervisor).clone()
+    }
+}
+
+impl Supervisor {
+    /// Waits for the drain of the unit. Pending restarts go on meanwhile, because casts may be waiting for them.
+    pub(super) async fn drain_unit(&mut self, cx: &Cx<Self>) {
+        let (node, core) = (cx.node(), cx.cell().core());
+        let end = self.started.elapsed().saturating_add(longest_shutdown_time(node, core));
+        let is_start_due = AtomicBool::new(false);
+        let expects_start = || is_start_due.load(Relaxed);
+        let mut drained = pin!(node.drain_unit(core, &expects_start));
+
+        loop {
+            let is_in_time = self.state.deadline().is_some_and(|due| due < end);
+            is_start_due.store(is_in_time || !self.cancels.is_empty(), Relaxed);
+
+            let mut step = pin!(self.wait(cx));
+            let is_drained = poll_fn(|task| {
+                if drained.as_mut().poll(task).is_ready() {
+                    return Poll::Ready(true);
+                }
+                step.as_mut().poll(task).map(|()| false)
+            });
+            if is_drained.await {
+                return;
+            }
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::node::journal::Topic;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{
-    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, StopInput,
+    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
 };
 
 /// The event that the supervisor's alarm has fired.
@@ -43,6 +43,11 @@ impl Supervisor {
         let key = self.state.next_key();
         if self.rules.is_owned || cx.cell().core().has_routed_owner {
             self.branch.addresses.add(key, &spec, cx.node());
+        }
+        if self.rules.is_owned
+            && let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown
+        {
+            self.branch.shutdown_times.lock().insert(key, time);
         }
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
@@ -135,7 +140,7 @@ impl Supervisor {
         }
     }
 
-    async fn wait(&mut self, cx: &Cx<Self>) {
+    pub(super) async fn wait(&mut self, cx: &Cx<Self>) {
         match self.deadline() {
             Some(_) if self.is_due() => tokio::task::yield_now().await,
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
@@ -195,6 +200,7 @@ impl Supervisor {
                 }
                 self.release_assignment(key);
                 if let Some(mut record) = self.records.remove(&key) {
+                    self.branch.shutdown_times.lock().remove(&key);
                     self.branch.addresses.remove(key, &record.spec, cx.node());
                     self.cancel_reservations(key, &mut record);
                     record.discard(cx.pid().any());

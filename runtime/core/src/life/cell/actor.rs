@@ -13,7 +13,7 @@ use crate::life::activity::Activity;
 use crate::life::arrival::{Cast, Delivery};
 use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
-use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
+use crate::life::draining::{self, CheckDrained, SKIP_CHILDREN, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
 use crate::message::call::pushing::Pushing;
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
@@ -294,22 +294,34 @@ impl dyn ActorRecord {
         if reason == SKIP_PENDING_REPLIES {
             return mailbox.drain(ExitReason::Shutdown);
         }
+        if reason == SKIP_CHILDREN {
+            if self.awaited_supervisor().is_some() {
+                self.shut_and_drain();
+            }
+            return;
+        }
+
         draining::notify_parent(core);
         if !core.intercept_stop(&reason) && self.drain_with_children().is_none() {
             self.shut_and_drain();
         }
     }
 
-    /// Keeps the mailbox of an owner open until its unit is quiet. Returns `None` if there is no need: the actor owns no
-    /// children, a successor takes its messages, or it has drained with an outer unit.
-    fn drain_with_children(&self) -> Option<()> {
+    /// The supervisor of the children that a drain waits for. Returns `None` if the actor owns no children, a successor takes
+    /// its messages, or it has drained with an outer unit.
+    fn awaited_supervisor(&self) -> Option<Arc<dyn AnyCell>> {
         let core = self.core();
         if core.handoff().is_some() || core.drained().is_some() {
             return None;
         }
+        core.pid().home().owner()?.supervisor_of_unit(core)
+    }
 
+    /// Keeps the mailbox of an owner open until its unit is quiet. Returns `None` if there is no need.
+    fn drain_with_children(&self) -> Option<()> {
+        let core = self.core();
+        let supervisor = self.awaited_supervisor()?;
         let node = core.pid().home().owner()?;
-        let supervisor = node.supervisor_of_unit(core)?;
         let owner = node.cell_of(core.pid())?.into_record()?;
         node.clone().run(async move {
             node.drain_with_owner(Arc::clone(&owner) as _, supervisor.core()).await;

@@ -8,7 +8,7 @@ use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
-use crate::life::quiet::Watch;
+use crate::life::quiet::Watcher;
 use crate::ordered::OrdMap;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
@@ -65,7 +65,7 @@ pub(super) struct Pressure {
     pub(super) queue_bytes: u64,
     pub(super) batch_bytes_each: u64,
     /// The drains that are told of each message.
-    pub(super) watches: Vec<Weak<Watch>>,
+    pub(super) watches: Vec<Weak<dyn Watcher>>,
 }
 
 impl Unset for Pressure {
@@ -141,10 +141,10 @@ impl State {
 
     #[inline]
     pub(super) fn is_watched(&self) -> bool {
-        !self.pressure.watches.is_empty()
+        self.pressure.watches.iter().any(|watch| watch.strong_count() > 0)
     }
 
-    /// Tells the drains that watch this mailbox of a message. Every slow path of a sender calls this.
+    /// Tells the watchers of this mailbox of a message. Every slow path of a sender calls this.
     #[inline]
     pub(super) fn tell_watches(&self, is_remote: bool) {
         for watch in self.pressure.watches.iter().filter_map(Weak::upgrade) {

@@ -178,10 +178,7 @@ impl Stage {
         if self.hangs_under(Load::HangingHandler) {
             pending::<()>().await;
         }
-        // An owner is not passivated while a child is in a handler, even if a timer is the cause.
-        if item != Item::FromTimer || case.stop != Stop::IdleOwner {
-            sleep(case.step_time()).await;
-        }
+        sleep(case.step_time()).await;
         ledger.lock().casts[id].is_finished = true;
 
         let Item::Work { mut steps_left } = item else { return };

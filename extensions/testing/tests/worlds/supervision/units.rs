@@ -1,0 +1,167 @@
+//! An owner's children finish their work wherever they run, and what their timers send is not work.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+
+use starlings::prelude::*;
+use starlings::{Backoff, NodeBuilder};
+use starlings_fixtures::{Fallible, ms, secs, seeds};
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+#[derive(Debug, Default)]
+struct Tally {
+    steps: AtomicU32,
+    saves: AtomicU32,
+}
+
+#[derive(Debug)]
+struct Tick(Vec<Pid<Worker>>);
+
+struct Worker(Arc<Tally>);
+
+#[actor(name = "test.units.worker")]
+impl Worker {
+    fn init(#[local] tally: Arc<Tally>) -> Self {
+        Self(tally)
+    }
+
+    #[cast]
+    async fn step(&self, mut route: Vec<Pid<Worker>>) {
+        sleep(ms(100)).await;
+        self.0.steps.fetch_add(1, SeqCst);
+        if let Some(next) = route.pop() {
+            let _ = next.step(route);
+        }
+    }
+
+    #[cast]
+    fn repeat(&self, route: Vec<Pid<Worker>>, cx: &mut Cx<Self>) {
+        cx.send_every(ms(100), move || Tick(route.clone()));
+    }
+
+    #[info]
+    fn tick(&self, tick: Tick) {
+        let mut route = tick.0;
+        let _ = route.pop().unwrap().step(route);
+    }
+
+    #[cast]
+    fn crash(&self) -> Result<(), &'static str> {
+        Err("a planned crash")
+    }
+}
+
+struct Owner(Arc<Tally>);
+
+#[actor(name = "test.units.owner")]
+impl Owner {
+    fn init(#[local] tally: Arc<Tally>) -> Self {
+        Self(tally)
+    }
+
+    #[call]
+    async fn hire(&self, node: starlings::NodeId, steps: u32, cx: &mut Cx<Self>) -> Pid<Worker> {
+        let child = cx.start_child(spec_on::<Worker>(Placement::FirstOf(vec![node]), ())).await;
+        let worker = cx.node().pid::<Worker>(&child.unwrap());
+        for _ in 0..steps {
+            worker.step(Vec::new()).unwrap();
+        }
+        worker
+    }
+
+    #[cast]
+    async fn stop_during_backoff(&self, seconds: u64, cx: &mut Cx<Self>) {
+        let backoff = Backoff::new(secs(seconds), secs(seconds));
+        let worker = cx.child::<Worker>((), |child| child.backoff(backoff)).await.unwrap();
+        worker.crash().unwrap();
+        sleep(ms(10)).await;
+        worker.step(Vec::new()).unwrap();
+        cx.stop(ExitReason::Normal);
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason) {
+        sleep(ms(600)).await;
+        self.0.saves.fetch_add(1, SeqCst);
+    }
+}
+
+async fn start(world: &World, tally: &Arc<Tally>) -> Fallible<[Node; 2]> {
+    let tally = Arc::clone(tally);
+    let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+        Ok(builder.provide(Arc::clone(&tally)).spawnable::<Worker>().start().await?)
+    };
+    let [a, b] = world.start(["a", "b"], startup).await?;
+    let owners = Keyed::<Owner>::by(|_| ()).idle(secs(2));
+    Supervisor::one_for_one().child(owners.into_child("owners")).start(&a).await?;
+    Ok([a, b])
+}
+
+#[test]
+fn an_owner_is_passivated_after_the_work_of_its_children_despite_their_timers() {
+    seeds(1).run(async |world| {
+        let tally = Arc::default();
+        let [a, b] = start(&world, &tally).await?;
+        for home in [a.name(), b.name()] {
+            let owner = a.keyed::<Owner>("owners").get("x");
+            let route =
+                vec![owner.hire(home.clone(), 0).await?, owner.hire(home.clone(), 0).await?];
+            owner.hire(home.clone(), 100).await?;
+            owner.hire(home.clone(), 0).await?.repeat(route)?;
+
+            sleep(secs(10)).await;
+            assert_eq!(tally.saves.load(SeqCst), 0, "{home}");
+            sleep(secs(7)).await;
+            assert_eq!(tally.saves.swap(0, SeqCst), 1, "{home}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn children_on_two_nodes_drain_together() {
+    seeds(1).run(async |world| {
+        let tally = Arc::default();
+        let [a, b] = start(&world, &tally).await?;
+        for homes in [[&a, &b], [&b, &b]] {
+            let owner = a.spawn::<Owner>(()).await?;
+            let first = owner.hire(homes[0].name().clone(), 0).await?;
+            let second = owner.hire(homes[1].name().clone(), 0).await?;
+            first.step([first.clone(), second].into_iter().cycle().take(24).collect())?;
+
+            a.stop_within(&owner, ExitReason::Shutdown, secs(30)).await;
+            assert_eq!(tally.steps.swap(0, SeqCst), 25);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn casts_wait_for_a_restart_after_the_owner_has_stopped_if_it_is_due_in_time() {
+    seeds(1).run(async |world| {
+        let tally = Arc::default();
+        let [a, _b] = start(&world, &tally).await?;
+        for (backoff, steps) in [(2, 1), (60, 0)] {
+            let (owner, began) = (a.spawn::<Owner>(()).await?, Instant::now());
+            owner.stop_during_backoff(backoff)?;
+            a.monitor(&owner).await;
+            assert_eq!(tally.steps.swap(0, SeqCst), steps);
+            assert!(began.elapsed() < secs(4));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn busy_children_leave_a_drained_owner_time_to_terminate() {
+    seeds(1).run(async |world| {
+        let tally = Arc::default();
+        let [a, _b] = start(&world, &tally).await?;
+        let owner = a.spawn::<Owner>(()).await?;
+        owner.hire(a.name().clone(), 30).await?;
+
+        assert_eq!(a.drain(&owner, secs(2)).await, ExitReason::Shutdown);
+        assert_eq!((tally.saves.load(SeqCst), tally.steps.load(SeqCst)), (1, 30));
+        Ok(())
+    });
+}
