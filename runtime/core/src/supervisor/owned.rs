@@ -91,7 +91,8 @@ impl<A: Actor> Cx<A> {
 impl Supervisor {
     /// Waits for the drain of the unit. Pending restarts go on meanwhile, because casts may be waiting for them.
     pub(super) async fn drain_unit(&mut self, cx: &Cx<Self>) {
-        let (node, core) = (cx.node(), cx.cell().core());
+        let cell = cx.cell();
+        let (node, core) = (cx.node(), cell.core());
         let end = self.started.elapsed().saturating_add(longest_shutdown_time(node, core));
         let is_start_due = AtomicBool::new(false);
         let expects_start = || is_start_due.load(Relaxed);
