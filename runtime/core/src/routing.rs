@@ -29,7 +29,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod detour;
 mod driver;
 pub(crate) mod error;
-mod first;
+pub(crate) mod first;
 pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod ref_call;

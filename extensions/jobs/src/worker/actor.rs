@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{backoff_delay, work_time};
+use starlings_runtime::service::{Phase, backoff_delay};
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,
@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::Settings;
 use super::attempts::Attempts;
 use super::keeper::{Finishing, SlotsTaken};
-use crate::attached::{Leaving, Stop, intercept_stop, leaving};
+use crate::attached::{Leaving, Stop, intercept_stop};
 use crate::draining::within_drain;
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
@@ -55,7 +55,7 @@ pub(super) struct WorkerActor {
     /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
     is_finishing: bool,
     stop_reason: Option<ExitReason>,
-    /// When the jobs' time is up, counted from the start of the node's shutdown. It applies only after a drain.
+    /// When the jobs' time is up, counted from the start of the node's shutdown.
     interrupt_at: Option<Instant>,
     suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
 }
@@ -137,7 +137,10 @@ impl WorkerActor {
         };
         // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
         if matches!(settings.source, Source::Queue(_)) {
-            cx.task(leaving(node));
+            cx.task(async move {
+                node.state_waiters().until(|| node.is_past_requests(Phase::Refuse)).await;
+                Leaving
+            });
         }
         cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
         intercept_stop(cx);
@@ -264,8 +267,7 @@ impl WorkerActor {
 
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
-        self.interrupt_at =
-            Instant::now().checked_add(cx.node().grace_period(self.settings.shutdown));
+        self.interrupt_at = Instant::now().checked_add(self.settings.shutdown);
         self.drain();
         self.report(cx);
     }
@@ -274,10 +276,8 @@ impl WorkerActor {
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
         self.drain();
         self.stop_reason = Some(stop.0);
-        let interrupt_at = self.interrupt_at.filter(|_| cx.node().is_draining());
-        let time = interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
-        let time = time.min(work_time(cx.node().work_time_left(), REPORT_TIME));
-        cx.send_after(cx.node().grace_period(time), Timer::Interrupt);
+        let time = self.interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
+        cx.send_after(time.min(cx.node().work_time_left()), Timer::Interrupt);
         self.report(cx);
     }
 }

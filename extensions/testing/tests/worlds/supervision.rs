@@ -1,10 +1,14 @@
 //! Supervision under faults: of single children, of nodes and of the network.
 
+mod control;
+mod finishing;
 mod lifetimes;
 mod part;
+mod passivation;
 mod pending;
 mod random_trees;
 mod singletons;
+mod units;
 
 use part::Part;
 use starlings::{Node, NodeBuilder};

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
+use crate::life::draining::RECHECK_INTERVAL;
 use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
@@ -106,6 +107,21 @@ impl ActorTimers {
         !self.set.lock().is_empty()
     }
 
+    pub(crate) fn has_one_shot(&self) -> bool {
+        self.set.lock().values().any(|timer| matches!(timer.kind, TimerKind::Once { .. }))
+    }
+
+    /// If `info` is the notice of a due timer, makes that timer ring again shortly, and returns `true`.
+    pub(crate) fn hold_back(&self, info: &Info) -> bool {
+        let Some(&TimerFired(timer)) = info.get() else { return false };
+        let mut set = self.set.lock();
+        if let Some(entry) = set.remove(&timer) {
+            let key = self.schedule(timer, Instant::now() + RECHECK_INTERVAL);
+            set.insert(timer, Timer { key, ..entry });
+        }
+        true
+    }
+
     pub(crate) fn left(&self, timer: TimerRef) -> Option<Duration> {
         let due = self.set.lock().get(&timer)?.due;
         Some(due.saturating_duration_since(Instant::now()))
@@ -138,6 +154,13 @@ impl ActorTimers {
             TimerKind::Once { event, .. } => return Some(event),
             TimerKind::Every(period, make) => (period, make),
         };
+        let core = self.cell.core();
+        if (core.has_routed_owner || self.node.supervisor_of_unit(core).is_some())
+            && let Some(activity) = self.cell.activity()
+        {
+            activity.note_tick();
+        }
+
         let info = make();
         let due = next_due(due, period, Instant::now());
         let mut set = self.set.lock();

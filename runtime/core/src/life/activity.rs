@@ -41,6 +41,8 @@ pub(crate) struct Activity {
 struct Details {
     /// The sample of the running handler.
     sample: Option<Sample>,
+    /// Identifies the latest handler of a periodic timer, because each handler draws a different number.
+    drawn_for_tick: Option<u32>,
     /// Some may have ended.
     waits: Vec<Weak<Wait>>,
     /// Whether the node checks this actor for [deadlocks](super::deadlocks).
@@ -79,6 +81,12 @@ impl Activity {
         {
             self.begin_timed(method, drawn);
         }
+    }
+
+    /// Records that the next handler is that of a periodic timer.
+    pub(crate) fn note_tick(&self) {
+        let next = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
+        self.details.lock().get_or_insert_default().drawn_for_tick = Some(next);
     }
 
     /// Records that the handler has returned. Returns whether it was timed.
@@ -184,6 +192,22 @@ impl Activity {
     /// Whether this is the waker of the actor's own task.
     pub(crate) fn is_woken_by(&self, waker: &Waker) -> bool {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
+    }
+
+    /// Whether the actor's latest handler is that of a periodic timer.
+    pub(super) fn is_handling_tick(&self) -> bool {
+        let drawn = Some(self.drawn.load(Relaxed));
+        self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
+    }
+
+    /// Whether the actor is in the handler of a call or a cast. The timings of events follow those of the methods.
+    pub(super) fn is_handling_message(&self) -> bool {
+        usize::from(self.handler.load(Relaxed)) + 1 < self.methods.len()
+    }
+
+    /// Whether the actor is busy with anything but a message, such as an event or its `init`.
+    pub(super) fn is_handling_other(&self) -> bool {
+        self.handler.load(Relaxed) != IDLE && !self.is_handling_message()
     }
 
     /// Whether the actor is in `init`.

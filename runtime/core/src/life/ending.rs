@@ -212,6 +212,7 @@ impl Drop for ExitNotifier {
 type Spawner = (SpawnReply, Option<SpawnError>);
 
 fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {
+    crate::supervisor::settle_finish(cell.core(), &reason, spawner.is_none());
     if node.tear_down(cell, cell.core().lane(), reason) {
         node.counters().note_exited();
     }

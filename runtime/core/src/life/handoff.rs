@@ -29,6 +29,7 @@ use crate::life::backlog::{Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory, Verdict};
 use crate::life::hosted::Notice;
+use crate::life::rest::Rest;
 use crate::node::Node;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
@@ -150,10 +151,14 @@ struct State {
     is_idle: bool,
     /// Whether the instance has lost its name, its shard or its saved state.
     is_superseded: bool,
+    /// Whether the instance has finished its work. This is provisional until it has exited.
+    has_finished: bool,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
     work: BusyCount,
+    /// Allocated only for an actor that owns children.
+    rest: Option<Box<Rest>>,
 }
 
 /// What earlier instances have left.
@@ -351,6 +356,13 @@ impl Handoff {
         self.state.lock().exit().is_some_and(|exit| !exit.is_flushing)
     }
 
+    /// Whether a supervised instance that has exited has finished its work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_finished(&self) -> bool {
+        self.state.lock().has_finished
+    }
+
     /// Whether the actor has calls that it has started to handle, but has not answered.
     #[must_use]
     pub fn owes_replies(&self) -> bool {
@@ -365,15 +377,32 @@ impl Handoff {
     }
 
     /// Returns how many messages the actor has taken, if it is idle. Returns `None` before it has started, while it is
-    /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers.
+    /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers. The same
+    /// goes for the children that it owns.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
         let state = self.state.lock();
         let is_free = state.pending_replies.is_zero() && state.work.is_zero();
         let actor = is_free.then(|| state.actor())?;
         drop(state);
-        let fill = actor?.fill();
-        (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
+        let actor = actor?;
+        let fill = actor.fill();
+        (fill.is_waiting && fill.postponed == 0 && !self.has_busy_children(&actor, fill.handled))
+            .then_some(fill.handled)
+    }
+
+    fn has_busy_children(&self, actor: &Arc<dyn AnyCell>, handled: u64) -> bool {
+        let Some(node) = actor.core().pid().home().owner() else { return false };
+        if node.supervisor_of_unit(actor.core()).is_none() {
+            return false;
+        }
+
+        let mut rest = self.state.lock().rest.take().unwrap_or_default();
+        let has_work = rest.finds_work(&node, actor, handled);
+        let mut state = self.state.lock();
+        state.rest = Some(rest);
+        // A child may have started a task just before it came to rest.
+        has_work || !state.work.is_zero()
     }
 
     /// Returns the actor's exit reason while the actor is being torn down.
@@ -516,6 +545,10 @@ impl Handoff {
 
     pub(crate) fn name(&self) -> Option<(Arc<str>, Arc<str>)> {
         self.name.get().cloned()
+    }
+
+    pub(crate) fn set_finished(&self, has_finished: bool) {
+        self.state.lock().has_finished = has_finished;
     }
 
     /// It is displayed as `kind/key` for a keyed actor, and as the cluster name for a singleton.

@@ -9,6 +9,7 @@
 //! exception, and have their own limit.
 
 mod arrived;
+mod calls;
 mod contention;
 mod guards;
 mod item;
@@ -18,7 +19,7 @@ mod sync;
 mod typed;
 mod waiting;
 
-use std::sync::OnceLock;
+use std::sync::{OnceLock, Weak};
 use std::task::Waker;
 
 pub(crate) use arrived::Arrived;
@@ -31,6 +32,7 @@ use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 pub(crate) use typed::Mailbox;
 
 use crate::actor::info::Info;
+use crate::life::quiet::Watcher;
 use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
@@ -150,6 +152,19 @@ impl AnyMailbox {
         }
     }
 
+    /// Reports each further message, until the watcher is dropped.
+    pub(crate) fn watch(&self, watch: Weak<dyn Watcher>) {
+        let state = &mut self.locked.lock().state;
+        state.pressure.watches.retain(|known| known.strong_count() > 0);
+        state.pressure.watches.push(watch);
+        state.next_check_at = 0;
+    }
+
+    /// Reports a local event to the drains, as if it were a message.
+    pub(crate) fn report_event(&self) {
+        self.locked.lock().state.tell_watches(false);
+    }
+
     /// Whether the actor was asked to stop after the current message.
     pub(crate) fn is_stopping(&self) -> bool {
         matches!(self.locked.lock().state.stop_request, StopRequest::Now(_))
@@ -171,7 +186,10 @@ impl AnyMailbox {
         if self.overflow == Overflow::DropOldest {
             let mut locked = self.locked.lock();
             let state = &mut locked.state;
-            if self.handled() >= state.taken && state.queued() <= self.capacity {
+            if self.handled() >= state.taken
+                && state.queued() <= self.capacity
+                && !state.is_watched()
+            {
                 state.next_check_at = state.pushed.saturating_add(self.capacity);
             }
         }
@@ -267,7 +285,7 @@ impl AnyMailbox {
     /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.
     #[cold]
     fn has_room_for(&self, method: Option<usize>, state: &mut State) -> bool {
-        !state.is_full(method) && self.has_room(state)
+        !state.is_full(method) && !state.has_call_before(None) && self.has_room(state)
     }
 
     fn has_room(&self, state: &mut State) -> bool {
@@ -280,7 +298,8 @@ impl AnyMailbox {
         let full_at = self.full_at(state);
         // The short path of a waiting cast must leave the reserved room to the senders that came before it.
         let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
-        state.next_check_at = if state.has_full_methods() { 0 } else { free_until };
+        let checks_all = state.has_full_methods() || !state.pressure.calls.is_empty();
+        state.next_check_at = if checks_all || state.is_watched() { 0 } else { free_until };
         state.pushed < full_at
     }
 

@@ -19,7 +19,6 @@ pub(crate) use untyped::ReturnSlot;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
-use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
 use crate::message::call::no_deadline::{NO_DEADLINE, ReplyDropped};
 use crate::message::call::{Answer, Failed};
@@ -63,7 +62,7 @@ enum Destination<R> {
 struct Deferred<R> {
     reply: Reply<R>,
     _busy: Option<Busy>,
-    _pending: Arc<PendingReplies>,
+    _pending: Arc<dyn Send + Sync>,
 }
 
 pub(crate) type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
@@ -159,7 +158,7 @@ impl<R> Reply<R> {
         }
     }
 
-    pub(crate) fn mark_deferred(&mut self, pending: Arc<PendingReplies>, busy: Option<Busy>) {
+    pub(crate) fn mark_deferred(&mut self, pending: Arc<dyn Send + Sync>, busy: Option<Busy>) {
         let reply = Self::leading_to(self.to.take());
         *self.to = Some(Destination::Deferred(Box::new(Deferred {
             reply,
@@ -396,14 +395,13 @@ impl RemoteReply {
         let back = &self.0;
         let lane = LaneKey::of_sender();
         *back.state.lock() = ReplyState::Sent;
-        let header = Header::Reply { call: back.call };
         let sent = if back.encoding.get() == Some(&Encoding::Both) {
-            back.peer.answer(lane, &header, &mut |out| {
+            back.peer.reply(lane, back.call, &mut |out| {
                 out.end().extend(COPY_WAS_READ);
                 encode(out)
             })
         } else {
-            back.peer.answer(lane, &header, encode)
+            back.peer.reply(lane, back.call, encode)
         };
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
             back.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));

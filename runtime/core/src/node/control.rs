@@ -9,7 +9,7 @@ use crate::actor::Actor;
 use crate::actor::info::{Event, Info};
 use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
-use crate::life::draining::SKIP_PENDING_REPLIES;
+use crate::life::draining::{SKIP_CHILDREN, SKIP_PENDING_REPLIES};
 use crate::message::trace::CapturedTrace;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::pid::{AnyPid, Pid};
@@ -42,7 +42,8 @@ impl Node {
     ///
     /// The time limit and the result are those of [`Node::stop_within`]. Meanwhile, senders get `NoProc`, but events such
     /// as downs and timers still arrive. Messages that a guard still postpones at the end are not handled, and calls among
-    /// them fail with `Down(Shutdown)`.
+    /// them fail with `Down(Shutdown)`. An actor that [owns children](crate::Cx::child) closes its mailbox only when they
+    /// have finished their work too, or their longest shutdown time or half of `within` has passed.
     ///
     /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.
@@ -52,7 +53,18 @@ impl Node {
         let mut ended = self.monitor(&pid);
         self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
         let rest = within / 10;
-        if let Some(down) = self.timeout(within - rest, &mut ended).await {
+        let began = Instant::now();
+        if let Some(down) = self.timeout(within / 2, &mut ended).await {
+            return down.reason;
+        }
+
+        // The children can go on working during the owner's `terminate`, and after it.
+        if pid.is_local() || pid.home().reports_starts() {
+            self.signal(&pid, Signal::Drain { reason: SKIP_CHILDREN });
+        }
+        if let Some(down) =
+            self.timeout((within - rest).saturating_sub(began.elapsed()), &mut ended).await
+        {
             return down.reason;
         }
         self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
@@ -152,7 +164,11 @@ impl Node {
     ///
     /// Events do not count towards the mailbox's capacity, so send only events that the actor has asked for.
     pub fn notify(&self, pid: &AnyPid, event: impl Event) -> bool {
-        self.push_info(pid, Info::new(event))
+        let is_delivered = self.push_info(pid, Info::new(event));
+        if is_delivered && self.is_draining() {
+            self.count_event_as_work(pid.serial());
+        }
+        is_delivered
     }
 
     /// Like [`Node::notify`], but wakes an idle actor only if `is_urgent` returns `true`. Otherwise the actor handles the

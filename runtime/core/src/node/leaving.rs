@@ -8,9 +8,7 @@
 //! nodes leave their groups at once, and are drained when their supervisors stop them.
 //!
 //! A refused call is retried only until its timeout, so a node must not refuse for as long as a job can take. The drain
-//! therefore waits for jobs before it refuses calls. That wait ends one call timeout before the drain does, so that the
-//! calls accepted meanwhile can finish; ending it halfway would waste half of a long drain. A worker's `shutdown` time
-//! may exceed the drain time, so the limit for all waits for jobs is the longest drain that the deadline allows.
+//! therefore closes admission only when the first messages and the jobs are done, or when the [`Schedule`] requires it.
 //!
 //! Keyed actors move first, because a moving actor may need a singleton on that node. A pool also moves before the wait
 //! for jobs, since it would keep starting calls.
@@ -20,29 +18,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Node;
-use super::phases::{Phase, work_time};
+use super::phases::Phase;
+use super::schedule::Limit;
 use super::shutdown::{SHUTDOWN_GRACE, all_exited};
-use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
-use crate::life::draining::DrainMarker;
+use crate::life::quiet::{Members, Scope, Watch, busy_types};
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
+use crate::proto::stop::Schedule;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
+use crate::routing::first::first;
 
-/// The part of the drain time that is reserved for [`Phase::Refuse`]. It is only 2 s because, if some work
-/// never finishes, names have no responsive owner for this long, and a call through `via` waits for 5 s.
-const REFUSING_MIN: Duration = Duration::from_secs(2);
-
-/// How long the node waits for new messages that its actors send each other, once they have handled those already
-/// queued. It is limited to 500 ms because actors with timers never become idle.
-const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
+/// For this long, keyed actors and singletons stay for the work under way, even if other nodes keep calling them. Most calls take
+/// less.
+const SLOW_WORK_MIN: Duration = Duration::from_secs(1);
 
 /// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
 /// acknowledge within 200 ms.
@@ -153,71 +148,140 @@ impl Node {
         });
     }
 
-    /// Stops accepting work, and finishes the work in progress, for at most `time`.
-    pub(super) async fn finish_work(&self, time: Duration) {
-        let began = Instant::now();
+    /// Stops accepting work, and finishes the work in progress, within the limits of the [`Schedule`].
+    pub(super) async fn finish_work(&self) {
         self.own_peer().is_leaving.store(true, Ordering::Release);
         let peers = self.nodes().into_iter().chain(self.hidden_nodes());
         for peer in peers.filter_map(|peer| self.connected_peer(&peer)) {
             self.send_leaving(&peer);
         }
-        let left = |of: Duration| of.saturating_sub(began.elapsed());
-        let accepting = work_time(time, REFUSING_MIN);
-        let finish = async {
-            self.timeout(LINGER, pending::<()>()).await;
-            let actors = self.program_actors();
-            wait_for_queued_work(&actors).await;
-            self.wait_for_postponed(actors).await;
-        };
-        self.drain_phase(Phase::Finish, accepting, finish).await;
+
+        let node = self.clone();
+        let mut first_work = self.run(async move { node.finish_first_work().await });
+        let finish = async { drop((&mut first_work).await) };
+        self.drain_phase(Phase::Finish, first(finish, self.until_moves_are_urgent())).await;
+
         let withdraw = async {
             if let Some(registry) = self.registry() {
                 registry.withdraw(self, &AnyPid::is_on_leaving_node);
             }
         };
-        self.drain_phase(Phase::Move, left(accepting), withdraw).await;
-        let confirming = work_time(left(time), REFUSING_MIN);
-        self.drain_phase(Phase::Confirm, confirming, self.wait_for_peer_acks()).await;
+        self.drain_phase(Phase::Move, withdraw).await;
+        self.drain_phase(Phase::Confirm, self.wait_for_peer_acks()).await;
+
         // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
-        let dispatchers =
-            self.hand_over_singletons(left(time), |cell| self.is_exempt_from_drain(cell));
-        // The node keeps accepting calls meanwhile, so the last of them needs the time of a whole call afterwards.
-        let tasks = work_time(time, CALL_TIMEOUT_DEFAULT);
-        self.drain_phase(Phase::Tasks, left(tasks), dispatchers).await;
-        let refuse = async {
-            self.wait_until_idle().await;
-            self.hand_over_singletons(left(time), |_| true).await;
+        let mut dispatchers = self.movable_singletons();
+        dispatchers.retain(|cell| self.is_exempt_from_drain(cell));
+        let tasks = async {
+            self.hand_over(&dispatchers).await;
+            if !first_work.is_finished() {
+                let _ = (&mut first_work).await;
+            }
         };
-        self.drain_phase(Phase::Refuse, left(time), refuse).await;
+        let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
+        first_work.abort();
+
+        let is_work_done = self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        if is_work_done && !are_tasks_done {
+            // The last jobs may have sent messages after the actors were quiet.
+            self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
+        }
+
+        // If the work was cut off, the singletons must not wait for the actors that stop before them.
+        let mut singletons = self.movable_singletons();
+        singletons.retain(|cell| !self.is_exempt_from_drain(cell));
+        drop(self.hand_over(&singletons));
     }
 
-    /// Runs a phase for at most `time`. Even without any time, the phase is polled once.
-    async fn drain_phase(&self, phase: Phase, time: Duration, own: impl Future<Output = ()>) {
-        if self.timeout(time, self.run_phase(phase, own)).await.is_some() {
-            return;
-        }
-        let (node, name, step) =
-            (self.name(), self.0.progress.phase(), *self.0.progress.step.lock());
-        if phase < Phase::Tasks {
-            tracing::info!(%node, phase = name, step, "a phase of the drain is late; its work continues during the next phase");
-        } else {
-            tracing::warn!(%node, phase = name, step, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
+    /// Waits for the work that was under way when the drain began. It may need calls from other nodes.
+    async fn finish_first_work(&self) {
+        self.timeout(LINGER, pending::<()>()).await;
+        self.0.requests.until_finished().await;
+        let actors = self.program_actors();
+        Arc::<Watch>::default().run_round(&actors).await;
+        self.wait_for_postponed(actors).await;
+    }
+
+    /// Completes when the work under way is slow, and another node sends more to a keyed actor or a singleton. Only a move
+    /// stops those from accepting work, so the singletons that owe replies then begin to move.
+    async fn until_moves_are_urgent(&self) {
+        self.timeout(SLOW_WORK_MIN, pending::<()>()).await;
+        let mut routed = self.program_actors();
+        routed.retain(|cell| cell.core().handoff().is_some());
+        self.until_remote_message(&routed).await;
+
+        routed.retain(|cell| {
+            self.has_standby(&**cell)
+                && cell.core().handoff().is_some_and(|handoff| handoff.owes_replies())
+        });
+        drop(self.hand_over(&routed));
+    }
+
+    /// Runs a phase until its limit, and returns whether it has finished. Even without any time, the phase is polled once.
+    async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) -> bool {
+        let is_last = phase == Phase::Refuse;
+        let limit: Limit = if is_last { Schedule::end_of_work } else { Schedule::end_of_admission };
+        let cut_off = async {
+            self.state_waiters().until_due(|| self.instant_of(limit)).await;
+
+            let (node, phase) = (self.name(), self.0.progress.phase());
+            let step = *self.0.progress.step.lock();
+            if is_last {
+                let busy = busy_types(&self.program_actors());
+                tracing::warn!(%node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
+            } else {
+                tracing::info!(%node, phase, step, "a phase of the drain is late; its work continues during the next phase");
+            }
+            false
+        };
+        let finish = async {
+            self.run_phase(phase, own).await;
+            true
+        };
+        first(finish, cut_off).await
+    }
+
+    /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
+    /// move earlier if other nodes keep giving them work.
+    async fn finish_accepted_work(&self) {
+        // The reader of a session may just have admitted a call.
+        self.timeout(POLL_INTERVAL, pending::<()>()).await;
+
+        let watched = self.movable_singletons();
+        first(self.until_program_is_quiet(), self.until_remote_message(&watched)).await;
+
+        let singletons = self.movable_singletons();
+        if !singletons.is_empty() || !watched.is_empty() {
+            self.hand_over(&singletons).await;
+            self.until_program_is_quiet().await;
         }
     }
 
-    /// Lets the selected singletons that have a standby answer the calls that they have accepted, and exit.
-    async fn hand_over_singletons(
-        &self,
-        time: Duration,
-        which: impl Fn(&Arc<dyn AnyCell>) -> bool,
-    ) {
-        let mut singletons = self.actors();
-        singletons.retain(|cell| self.has_standby(&**cell) && which(cell));
-        let ended = all_exited(&singletons);
-        for cell in &singletons {
-            cell.hand_over(time.max(SHUTDOWN_GRACE));
+    async fn until_program_is_quiet(&self) {
+        self.0.requests.until_finished().await;
+        self.until_quiet(Scope::Node, &|| Some(self.program_actors())).await;
+    }
+
+    /// Waits until another node sends a message to one of these actors.
+    async fn until_remote_message(&self, actors: &Members) {
+        let watch = Arc::<Watch>::default();
+        watch.add(actors);
+        while !watch.has_remote_senders() {
+            self.timeout(LINGER, pending::<()>()).await;
         }
-        ended.await;
+    }
+
+    fn movable_singletons(&self) -> Members {
+        self.actors().into_iter().filter(|cell| self.has_standby(&**cell)).collect()
+    }
+
+    /// Lets singletons answer the calls that they have accepted, and exit. The result waits for their exits.
+    fn hand_over(&self, singletons: &Members) -> impl Future<Output = ()> + use<> {
+        let exited = all_exited(singletons);
+        for cell in singletons.iter().filter(|cell| !cell.core().is_exiting()) {
+            cell.hand_over(self.drain_time_left().max(SHUTDOWN_GRACE));
+        }
+        exited
     }
 
     /// Waits until no more calls come for the names and groups that this node has given up.
@@ -246,34 +310,20 @@ impl Node {
         self.state_waiters().until_due(due).await;
     }
 
-    /// Waits until those of these actors that have postponed messages have none, for at most the default call timeout.
-    async fn wait_for_postponed(&self, mut actors: Vec<Arc<dyn AnyCell>>) {
-        let end = Instant::now() + CALL_TIMEOUT_DEFAULT;
-        let has_postponed = |cell: &Arc<dyn AnyCell>| cell.fill().postponed > 0;
-        actors.retain(has_postponed);
-        while actors.iter().any(has_postponed) && Instant::now() < end {
-            self.timeout(POLL_INTERVAL, pending::<()>()).await;
-        }
-    }
-
-    /// Waits until the program's actors have handled their queued messages, and those that they send each other
-    /// meanwhile.
-    async fn wait_until_idle(&self) {
-        // This sum changes with every message, and with every actor that starts.
-        let activity = |actors: &[Arc<dyn AnyCell>]| {
-            let fills = actors.iter().map(|cell| cell.fill());
-            fills.map(|fill| fill.handled + fill.len).sum::<u64>() + self.counters().read().spawned
-        };
-        let mut end = None;
-        while end.is_none_or(|end| Instant::now() < end) {
-            let actors = self.program_actors();
-            let before = activity(&actors);
-            wait_for_queued_work(&actors).await;
-            // Check at least twice, because the reader of a session may just have admitted a call.
-            if end.is_some() && activity(&actors) == before {
+    /// Waits until these actors have no postponed messages, or their number has not fallen for the default call timeout.
+    async fn wait_for_postponed(&self, mut actors: Members) {
+        actors.retain(|cell| cell.fill().postponed > 0);
+        let mut fewest = u64::MAX;
+        let mut progress_at = Instant::now();
+        while progress_at.elapsed() < CALL_TIMEOUT_DEFAULT {
+            let count: u64 = actors.iter().map(|cell| cell.fill().postponed).sum();
+            if count == 0 {
                 return;
             }
-            end.get_or_insert_with(|| Instant::now() + IDLE_WAIT_MAX);
+            if count < fewest {
+                fewest = count;
+                progress_at = Instant::now();
+            }
             self.timeout(POLL_INTERVAL, pending::<()>()).await;
         }
     }
@@ -282,15 +332,4 @@ impl Node {
     fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
     }
-}
-
-/// Waits until these actors have handled the messages now in their mailboxes, and have answered the calls among them.
-async fn wait_for_queued_work(actors: &[Arc<dyn AnyCell>]) {
-    let (mark, mut dropped) = mpsc::channel(1);
-    for cell in actors {
-        cell.push_info(Info::new(DrainMarker::Node(mark.clone())));
-        tokio::task::coop::consume_budget().await;
-    }
-    drop(mark);
-    dropped.recv().await;
 }

@@ -231,7 +231,7 @@ impl Target {
         diverted.detour.upgrade()
     }
 
-    fn parts(&self) -> (&Space, &str) {
+    pub(super) fn parts(&self) -> (&Space, &str) {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 (&address.context().space, address.key())
@@ -334,7 +334,7 @@ impl<A: Referable> Ref<A> {
         Self { methods: target.into() }
     }
 
-    fn target(&self) -> &Target {
+    pub(crate) fn target(&self) -> &Target {
         self.methods.as_ref()
     }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::address::{Routing, Space};
 use super::local::ChildInstance;
 use super::locator::{Locator, Namespace};
+use super::reference::Target;
 use super::router::Router;
 use crate::node::Node;
 use crate::node::registry::Candidacy;
@@ -24,6 +25,53 @@ pub(crate) enum ChildAddress {
     LocalName(String),
     ClusterName(String),
     Ref(Arc<ChildInstance>),
+}
+
+/// What a [`ChildAddress`] has in common with the `Ref`s that lead to it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AddressId {
+    space: Space,
+    /// Empty in a private space, which has only one address.
+    name: String,
+}
+
+impl AddressId {
+    pub(crate) fn of(target: &Target) -> Self {
+        let (space, key) = target.parts();
+        let name = if matches!(space, Space::Private(..)) { "" } else { key };
+        Self { space: space.clone(), name: name.to_owned() }
+    }
+}
+
+impl ChildAddress {
+    pub(crate) fn id(&self, node: &Node) -> AddressId {
+        let own = node.instance().clone();
+        match self {
+            Self::LocalName(name) => {
+                AddressId { space: Space::LocalNames(own), name: name.clone() }
+            }
+            Self::ClusterName(name) => {
+                AddressId { space: Space::Cluster(singletons()), name: name.clone() }
+            }
+            Self::Ref(child) => {
+                AddressId { space: Space::Private(own, child.number), name: String::new() }
+            }
+        }
+    }
+
+    pub(crate) fn has_queued_casts(&self, node: &Node) -> bool {
+        self.local_routers(node).iter().any(|router| router.queued() > 0)
+    }
+
+    fn local_routers(&self, node: &Node) -> Vec<Arc<Router>> {
+        match self {
+            Self::LocalName(name) => {
+                node.routers_of(&Space::LocalNames(node.instance().clone()), name)
+            }
+            Self::ClusterName(_) => Vec::new(),
+            Self::Ref(child) => Vec::from_iter(child.router()),
+        }
+    }
 }
 
 /// A supervisor's promise to start an instance at an address. It is released when it is dropped.
@@ -104,7 +152,7 @@ impl Reservation {
         if let ChildAddress::ClusterName(name) = &self.address {
             return self.node.announce_removal(name);
         }
-        for router in self.local_routers() {
+        for router in self.address.local_routers(&self.node) {
             if !router.context.locator.is_supervised(&router.key) {
                 router.on_child_removed();
             }
@@ -112,18 +160,8 @@ impl Reservation {
     }
 
     fn wake_routers(&self) {
-        for router in self.local_routers() {
+        for router in self.address.local_routers(&self.node) {
             router.wake_driver();
-        }
-    }
-
-    fn local_routers(&self) -> Vec<Arc<Router>> {
-        match &self.address {
-            ChildAddress::LocalName(name) => {
-                self.node.routers_of(&Space::LocalNames(self.node.instance().clone()), name)
-            }
-            ChildAddress::ClusterName(_) => Vec::new(),
-            ChildAddress::Ref(child) => Vec::from_iter(child.router()),
         }
     }
 }

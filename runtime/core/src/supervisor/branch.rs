@@ -4,24 +4,34 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use super::addresses::Addresses;
+use super::reports::Reports;
+use crate::life::core::Core;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
+use crate::proto::supervision::ChildKey;
 use crate::routing::reservation::{ChildAddress, Reservation};
 
 /// A supervisor's place in the tree of its node. It is dropped after those of all supervisors below it.
 #[derive(Debug)]
 pub(super) struct Branch {
     node: Node,
-    supervisor: AnyPid,
+    reports: Reports,
+    /// Empty unless the supervisor is below an owner.
+    pub(super) addresses: Addresses,
+    /// The limited shutdown times of the children that an actor owns, wherever and whether they run.
+    pub(super) shutdown_times: Mutex<OrdMap<ChildKey, Duration>>,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
     /// The reservations that this supervisor passes on when it exits.
     leaving: Mutex<Vec<Reservation>>,
+    is_stopping: AtomicBool,
     has_given_up: AtomicBool,
 }
 
@@ -46,18 +56,27 @@ pub(super) struct Left {
 struct Branches(Mutex<OrdMap<u64, Weak<Branch>>>);
 
 impl Branch {
-    pub(super) fn new(node: &Node, supervisor: AnyPid) -> Arc<Self> {
+    pub(super) fn new(node: &Node, reports: Reports) -> Arc<Self> {
         let branches = node.extension(Branches::default);
         let branch = Arc::new(Self {
             node: node.clone(),
-            above: branches.above(node, supervisor.clone()),
-            supervisor,
+            above: branches.above(node, reports.supervisor().clone()),
+            reports,
+            addresses: Addresses::default(),
+            shutdown_times: Mutex::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
             has_given_up: AtomicBool::new(false),
         });
-        branches.0.lock().insert(branch.supervisor.serial(), Arc::downgrade(&branch));
+        branches.0.lock().insert(branch.reports.supervisor().serial(), Arc::downgrade(&branch));
         branch
+    }
+
+    /// Returns the branch of a local supervisor.
+    pub(super) fn of(node: &Node, supervisor: &AnyPid) -> Option<Arc<Self>> {
+        let branches = node.find_extension::<Branches>().filter(|_| supervisor.is_local())?;
+        branches.0.lock().get(&supervisor.serial())?.upgrade()
     }
 
     pub(super) fn take_left(&self) -> Vec<Left> {
@@ -72,6 +91,16 @@ impl Branch {
         self.leaving.lock().extend(reservations);
     }
 
+    pub(super) fn note_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this supervisor, or one above it, has begun to stop its children.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+            || self.above.as_ref().is_some_and(|above| above.branch.is_stopping())
+    }
+
     pub(super) fn note_given_up(&self) {
         self.has_given_up.store(true, Ordering::Relaxed);
     }
@@ -83,10 +112,18 @@ impl Branch {
     /// The supervisor above, if its child exits together with this supervisor.
     fn heir(&self) -> Option<&Above> {
         self.above.as_ref().filter(|Above { child, .. }| {
-            *child == self.supervisor
+            child == self.reports.supervisor()
                 || self.node.cell_of(child).is_none_or(|cell| cell.core().is_exiting())
         })
     }
+}
+
+/// The longest limited shutdown time among the children of an owner's supervisor.
+pub(crate) fn longest_shutdown_time(node: &Node, supervisor: &Core) -> Duration {
+    let branch = Branch::of(node, supervisor.pid());
+    branch
+        .and_then(|branch| branch.shutdown_times.lock().values().copied().max())
+        .unwrap_or_default()
 }
 
 impl Branches {
@@ -106,7 +143,7 @@ impl Branches {
 impl Drop for Branch {
     fn drop(&mut self) {
         if let Some(branches) = self.node.find_extension::<Branches>() {
-            branches.0.lock().remove(&self.supervisor.serial());
+            branches.0.lock().remove(&self.reports.supervisor().serial());
         }
 
         let mut reservations = std::mem::take(self.leaving.get_mut());

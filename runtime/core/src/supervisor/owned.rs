@@ -1,11 +1,19 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
+use std::future::poll_fn;
+use std::num::NonZeroU64;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::Poll;
 use std::time::Duration;
 
 use super::child::{ChildSpec, spec};
-use super::{StartChildError, Supervisor, is_supervisor, send_event};
+use super::{StartChildError, Supervisor, is_supervisor, longest_shutdown_time, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
+use crate::life::activity::Activity;
+use crate::life::draining::SKIP_PENDING_REPLIES;
+use crate::life::unit::Drained;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
@@ -19,13 +27,13 @@ impl<A: Actor> Cx<A> {
     /// Starts a supervised child that this actor owns, and returns a [`Ref`] that stays valid when the child is restarted.
     /// `with` changes the defaults of the [`ChildSpec`].
     ///
-    /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They stop one at a time, in
-    /// reverse start order, and each handles its queued messages first. So start a child before the siblings that send to it.
-    /// A child that is still busy after four fifths of its [shutdown time](ChildSpec::shutdown) drops the rest of its mailbox,
-    /// so that its `terminate` can run.
+    /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They first finish their
+    /// messages together, including those that they send each other, for at most the longest [shutdown time](ChildSpec::shutdown)
+    /// among them. Then they stop in reverse start order, each within its own shutdown time. A child's work also keeps a keyed
+    /// owner from being passivated.
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
-    /// more than three restarts in five seconds, all of them are stopped, and this actor exits with an error.
+    /// more restarts than [`Cx::children_intensity`] allows, all of them are stopped, and this actor exits with an error.
     ///
     /// This actor handles no message while it awaits the start, so the child's `init` must not call it: the node would
     /// report a deadlock, and the start would fail at its timeout with an error that names the cycle. If a child calls its
@@ -52,7 +60,8 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Like [`Cx::child`], for any spec: one from [`spec_once`](crate::spec_once) or [`spec_on`](crate::spec_on), or a whole
-    /// supervisor. Returns the pid of the first instance.
+    /// supervisor. Returns the pid of the first instance. If a [significant](ChildSpec::significant) child exits by itself and
+    /// is not restarted, this actor stops too: with the same reason after `Normal` or `Shutdown`, and otherwise with an error.
     ///
     /// When this actor exits, the children of such a supervisor also handle their queued messages. Put large numbers of
     /// independent children under a [dynamic](Supervisor::dynamic) one, which stops them concurrently.
@@ -73,28 +82,67 @@ impl<A: Actor> Cx<A> {
         let mut spec = Supervisor::dynamic();
         spec.rules.is_owned = true;
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
+        let serial = NonZeroU64::new(supervisor.any().serial());
+        let _ = self.cell().core().with_bonds(|bonds| bonds.family.own_supervisor = serial);
         self.common.own_supervisor().insert(supervisor).clone()
+    }
+}
+
+impl Supervisor {
+    /// Waits for the drain of the unit. Pending restarts go on meanwhile, because casts may be waiting for them.
+    pub(super) async fn drain_unit(&mut self, cx: &Cx<Self>) {
+        let cell = cx.cell();
+        let (node, core) = (cx.node(), cell.core());
+        let end = self.started.elapsed().saturating_add(longest_shutdown_time(node, core));
+        let is_start_due = AtomicBool::new(false);
+        let expects_start = || is_start_due.load(Relaxed);
+        let mut drained = pin!(node.drain_unit(core, &expects_start));
+
+        loop {
+            let is_in_time = self.state.deadline().is_some_and(|due| due < end);
+            is_start_due.store(is_in_time || !self.cancels.is_empty(), Relaxed);
+
+            let mut step = pin!(self.wait(cx));
+            let is_drained = poll_fn(|task| {
+                if drained.as_mut().poll(task).is_ready() {
+                    return Poll::Ready(true);
+                }
+                step.as_mut().poll(task).map(|()| false)
+            });
+            if is_drained.await {
+                return;
+            }
+        }
     }
 }
 
 /// Lets a child handle its mailbox, but keeps a fifth of its shutdown time (1 s by default) for its current message and its
 /// `terminate`. The supervisor kills the child when all of that time has passed.
+///
+/// After the drain of its unit, that mailbox holds only late messages, such as those from the `terminate` of a sibling.
 pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration) {
-    if node.cell_of(&pid).is_some_and(|cell| is_supervisor(cell.core())) {
-        let _ = send_event(&pid, DrainChildren);
+    if let Some(cell) = node.cell_of(&pid) {
+        if is_supervisor(cell.core()) {
+            let _ = send_event(&pid, DrainChildren);
+        }
+        match cell.core().drained().filter(|_| !cell.activity().is_some_and(Activity::is_built_in))
+        {
+            Some(Drained::CutOff) => return cell.stop(ExitReason::Shutdown),
+            Some(Drained::OutOfTime | Drained::Quiet) => {
+                cell.core().note_closing();
+                cell.drain(SKIP_PENDING_REPLIES);
+            }
+            None => {}
+        }
     }
+
     let drained = node.drain(&pid, shutdown_time);
-    if node.timeout(shutdown_time - shutdown_time / 5, drained).await.is_none() {
+    if node.timeout(node.grace_period(shutdown_time - shutdown_time / 5), drained).await.is_none()
+        && node
+            .cell_of(&pid)
+            .is_none_or(|cell| !cell.activity().is_some_and(Activity::is_terminating))
+    {
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
         node.stop(&pid, ExitReason::Shutdown);
     }
-}
-
-/// Stops the owner of a supervisor that has given up, with an error, so that its own supervisor restarts it.
-pub(super) fn fail_owner(cx: &Cx<Supervisor>) {
-    let Some(owner) = cx.cell().core().parent().cloned() else { return };
-    // Through the link, the owner would exit with `Shutdown` and without its `terminate`, or not at all if it traps exits.
-    cx.unlink(&owner);
-    let why = "the children that this actor owns needed more than three restarts in five seconds: the log shows why each of them exited";
-    cx.node().stop(&owner, ExitReason::error(why));
 }

@@ -14,7 +14,7 @@ use crate::node::journal::Topic;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{
-    ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
+    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
 };
 
 /// The event that the supervisor's alarm has fired.
@@ -34,8 +34,21 @@ pub(super) fn record_in_journal(
 }
 
 impl Supervisor {
+    pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
+        let pending_pid = spec.may_start_pending.then(|| cx.node().unused_pid());
+        ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
+    }
+
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
+        if self.rules.is_owned || cx.cell().core().has_routed_owner {
+            self.branch.addresses.add(key, &spec, cx.node());
+        }
+        if self.rules.is_owned
+            && let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown
+        {
+            self.branch.shutdown_times.lock().insert(key, time);
+        }
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
     }
@@ -61,8 +74,13 @@ impl Supervisor {
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let about = self.state.child_of(&input);
         self.inherit_reservations(&input);
+        self.note_planned_stop(about, &input);
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
+        if self.state.is_shutting_down() {
+            self.branch.note_stopping();
+        }
+
         // Do this before performing the outputs, so that the next placement does not count this child.
         if let Some(key) = about.filter(|key| !self.is_active(*key)) {
             self.release_assignment(key);
@@ -125,7 +143,7 @@ impl Supervisor {
         }
     }
 
-    async fn wait(&mut self, cx: &Cx<Self>) {
+    pub(super) async fn wait(&mut self, cx: &Cx<Self>) {
         match self.deadline() {
             Some(_) if self.is_due() => tokio::task::yield_now().await,
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
@@ -180,15 +198,17 @@ impl Supervisor {
             // `handle_input` has announced this already.
             Output::Finished { .. } => {}
             Output::Forget { key } => {
-                // Only the initial children are few enough to remember.
-                if key.0 > self.initial_len || !self.has_finished(key) {
+                if !self.has_finished(key) {
                     self.withdraw(key);
                 }
                 self.release_assignment(key);
                 if let Some(mut record) = self.records.remove(&key) {
+                    self.branch.shutdown_times.lock().remove(&key);
+                    self.branch.addresses.remove(key, &record.spec, cx.node());
                     self.cancel_reservations(key, &mut record);
                     record.discard(cx.pid().any());
                 }
+                self.withdraw_if_finish_is_known(key, cx.node());
             }
             Output::Answer { request_id, answer } => {
                 if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
@@ -203,13 +223,7 @@ impl Supervisor {
                     if let Some(cell) = cx.node().cell_of(supervisor.any()) {
                         report_interrupted(cell.core());
                     }
-                    tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-                    record_in_journal(
-                        supervisor.any(),
-                        "GaveUp",
-                        "",
-                        &"the children needed more restarts than allowed by `intensity`",
-                    );
+                    self.log_giving_up();
                 }
                 if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
                     tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
@@ -222,7 +236,7 @@ impl Supervisor {
         }
     }
 
-    fn is_active(&self, key: ChildKey) -> bool {
+    pub(super) fn is_active(&self, key: ChildKey) -> bool {
         self.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 

@@ -34,7 +34,7 @@ pub(super) enum Report {
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
-    /// Another supervisor has announced that the singleton has finished.
+    /// The singleton has finished under another supervisor.
     FinishedElsewhere(ChildKey),
 }
 

@@ -6,9 +6,10 @@ use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::node::journal::Topic;
+use crate::node::phases::Phase;
 use crate::node::registry::{Candidacy, RegistryPort};
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
+use crate::proto::supervision::{Child, ChildKey, Input, Sight, Standing, Turns};
 
 /// A cluster name for which the supervisor is a candidate.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub(super) struct WatchedName {
     pub(super) candidacy: Box<dyn Candidacy>,
     /// The last owner that was seen.
     owner: Option<AnyPid>,
+    /// The latest instance of the supervisor's own child.
+    pub(super) instance: Option<AnyPid>,
     /// Whether the supervisor announces that the singleton has finished, instead of standing for its name.
     pub(super) is_finished: bool,
     /// Whether the child's last exit was a `Shutdown` that left its work unfinished.
@@ -31,7 +34,7 @@ impl Supervisor {
         let is_our_turn = if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
             false
         } else if !self.state.must_wait_for_turn(key) {
-            // A previous owner whose restart has failed, or that keeps crashing on its queued casts, yields to the candidates
+            // A previous owner whose restart has failed, or that keeps crashing, yields to the candidates
             // ahead of it. If there are none, its normal restart rules continue to apply.
             let has_failed = self.state.is_restarting(key)
                 && matches!(self.turns.standing(key), Some(Standing::Unfit | Standing::Yielding));
@@ -53,11 +56,8 @@ impl Supervisor {
                 let why = format_args!("a supervisor has started the singleton on {}", pid.node());
                 cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
             }
-            if self.has_finished(key) {
-                self.withdraw(key);
-            }
             self.become_candidate(key, cx);
-            self.turns.note_started(key);
+            self.note_run(key, pid);
         } else if is_taken {
             if self.become_candidate(key, cx) && self.state.must_wait_for_turn(key) {
                 let node = cx.node().name();
@@ -81,6 +81,17 @@ impl Supervisor {
         self.check_name(key, cx);
     }
 
+    /// Gives the standbys a turn if a singleton with a backoff keeps crashing, because this supervisor will never give up.
+    pub(super) fn fail_over_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        if !self.rules.counts_failed_starts
+            && self.turns.standing(key) == Some(Standing::Holder)
+            && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
+        {
+            self.turns.note_failed(self.started.elapsed(), key);
+            self.check_name(key, cx);
+        }
+    }
+
     /// Starts a standby if its turn has come.
     pub(super) fn start_standby_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
         if self.check_name(key, cx) {
@@ -98,7 +109,7 @@ impl Supervisor {
             true => self.watched_names.keys().copied().collect(),
             false => about.into_iter().collect(),
         };
-        keys.retain(|key| !self.state.wants(*key) && !self.has_finished(*key));
+        keys.retain(|key| !self.state.wants(*key) && !self.owes_outcome(*key));
         for key in keys {
             self.withdraw(key);
         }
@@ -118,15 +129,16 @@ impl Supervisor {
     /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether it is this supervisor's
     /// turn to start the child.
     pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        self.note_own_release(key, cx);
         if self.has_finished(key) {
-            self.withdraw_if_started_again(key, cx);
+            self.check_finished_name(key, cx);
             return false;
         }
         let Some(sight) = cx.node().registry().and_then(|names| self.observe_name(key, names, cx))
         else {
             return false;
         };
-        if cx.node().is_leaving() {
+        if cx.node().is_past_requests(Phase::Move) && !self.owes_outcome(key) {
             self.withdraw(key);
             return false;
         }
@@ -146,6 +158,10 @@ impl Supervisor {
             watched.candidacy.publish(standing as u8);
         }
         self.set_alarm(cx);
+
+        if self.awaits_release(key, cx) {
+            return false;
+        }
         if self.has_finished_elsewhere(key, cx) {
             self.reports.push(Report::FinishedElsewhere(key));
             return false;
@@ -186,7 +202,7 @@ impl Supervisor {
     }
 
     /// Makes the supervisor a candidate for a child's cluster name. Returns whether it has become a new candidate.
-    fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+    pub(super) fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
         let is_new = |_: &String| !self.watched_names.contains_key(&key) && !cx.node().is_leaving();
         let name = self.cluster_name_of(key).filter(is_new);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return false };
@@ -200,6 +216,7 @@ impl Supervisor {
             name,
             candidacy,
             owner: None,
+            instance: None,
             is_finished: false,
             was_interrupted: false,
         };

@@ -13,8 +13,9 @@ use crate::life::activity::Activity;
 use crate::life::arrival::{Cast, Delivery};
 use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
-use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
+use crate::life::draining::{self, CheckDrained, SKIP_CHILDREN, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
+use crate::message::call::pushing::Pushing;
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
 use crate::message::mailbox::{AnyMailbox, Fill, Mailbox, Overflow, Refused, Verdict};
 use crate::message::reply::RemoteCall;
@@ -24,7 +25,6 @@ use crate::node::problems::Loss;
 use crate::panics::{catch_panic, discard};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
-use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
@@ -128,12 +128,11 @@ impl<A: Actor> ActorCell<A> {
         self.any().discard_refused(&mut Typed::<A>::new(message), error)
     }
 
-    /// Appends the message of a call. If the mailbox is full and its policy is `Wait`, returns a future that waits for
-    /// room and then appends the message.
+    /// Appends the message of a call. If the mailbox is full and its policy is `Wait`, the call waits for room.
     pub(crate) fn push_call(
         self: &Arc<Self>,
         message: A::Message,
-    ) -> Result<Option<BoxFuture<'static, bool>>, CastError> {
+    ) -> Result<Option<Pushing>, CastError> {
         let (message, is_full) = match self.offer(message, 0) {
             Ok(()) => return Ok(None),
             Err(Refused::Full(message)) => (message, true),
@@ -159,7 +158,7 @@ fn on_call_refused(
     cell: Arc<dyn ActorRecord>,
     call: &mut dyn AnyMessage,
     is_full: bool,
-) -> Result<BoxFuture<'static, bool>, CastError> {
+) -> Result<Pushing, CastError> {
     if !is_full {
         cell.refuse(call, CallError::NoProc);
         return Err(CastError::NoProc);
@@ -167,14 +166,17 @@ fn on_call_refused(
     if cell.actor_type().overflow != Overflow::Wait {
         return Err(cell.discard_refused(call, CastError::Overloaded));
     }
+
+    let node = cell.core().pid().home().owner().ok_or(CastError::NoProc)?;
     let (mut call, trace) = (call.boxed(), trace_for(cell.core()));
-    Ok(Box::pin(async move {
-        let is_pushed = cell.mailbox().push_when_room(&mut *call, trace).await;
+    let push = Box::pin(async move {
+        let is_pushed = cell.mailbox().push_call_when_room(&mut *call, trace).await;
         if !is_pushed {
             cell.refuse(&mut *call, CallError::NoProc);
         }
         is_pushed
-    }))
+    });
+    Ok(Pushing::start(&node, push))
 }
 
 impl dyn ActorRecord {
@@ -292,10 +294,46 @@ impl dyn ActorRecord {
         if reason == SKIP_PENDING_REPLIES {
             return mailbox.drain(ExitReason::Shutdown);
         }
+        if reason == SKIP_CHILDREN {
+            if self.awaited_supervisor().is_some() {
+                self.shut_and_drain();
+            }
+            return;
+        }
+
         draining::notify_parent(core);
-        if !core.intercept_stop(&reason) && mailbox.shut() {
-            core.note_closing();
-            mailbox.push_info(Info::new(CheckDrained));
+        if !core.intercept_stop(&reason) && self.drain_with_children().is_none() {
+            self.shut_and_drain();
+        }
+    }
+
+    /// The supervisor of the children that a drain waits for. Returns `None` if the actor owns no children, a successor takes
+    /// its messages, or it has drained with an outer unit.
+    fn awaited_supervisor(&self) -> Option<Arc<dyn AnyCell>> {
+        let core = self.core();
+        if core.handoff().is_some() || core.drained().is_some() {
+            return None;
+        }
+        core.pid().home().owner()?.supervisor_of_unit(core)
+    }
+
+    /// Keeps the mailbox of an owner open until its unit is quiet. Returns `None` if there is no need.
+    fn drain_with_children(&self) -> Option<()> {
+        let core = self.core();
+        let supervisor = self.awaited_supervisor()?;
+        let node = core.pid().home().owner()?;
+        let owner = node.cell_of(core.pid())?.into_record()?;
+        node.clone().run(async move {
+            node.drain_with_owner(Arc::clone(&owner) as _, supervisor.core()).await;
+            owner.shut_and_drain();
+        });
+        Some(())
+    }
+
+    fn shut_and_drain(&self) {
+        if self.mailbox().shut() {
+            self.core().note_closing();
+            self.mailbox().push_info(Info::new(CheckDrained));
         }
     }
 

@@ -1,11 +1,15 @@
 //! The data under a mailbox's lock.
 
+use std::sync::Weak;
+
 use coarsetime::Instant;
 
 use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
+use crate::life::quiet::Watcher;
+use crate::ordered::OrdMap;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
 #[repr(C)]
@@ -21,8 +25,8 @@ pub(super) struct State {
     /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
     /// length.
     pub(super) pushed: u64,
-    /// The value of `pushed` at which the next check for room is due. It is 0 while some methods are full, so that
-    /// every message is checked.
+    /// The value of `pushed` at which the next check for room is due. It is 0 while methods are full or calls wait,
+    /// so that every message is checked.
     pub(super) next_check_at: u64,
     pub(super) is_actor_waiting: bool,
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
@@ -48,6 +52,8 @@ pub(super) struct State {
 pub(super) struct Pressure {
     /// Senders that wait for room.
     pub(super) waiting: WaitList,
+    /// The calls that wait, by their numbers in `waiting`, each with its method if that has a guard.
+    pub(super) calls: OrdMap<u64, Option<usize>>,
     /// `None` for nearly all actors.
     pub(super) guards: Option<Box<Guards>>,
     /// The value of `pushed` when a sender last found the lock held.
@@ -58,16 +64,20 @@ pub(super) struct Pressure {
     /// batch.
     pub(super) queue_bytes: u64,
     pub(super) batch_bytes_each: u64,
+    /// The drains that are told of each message.
+    pub(super) watches: Vec<Weak<dyn Watcher>>,
 }
 
 impl Unset for Pressure {
     const UNSET: &'static Self = &Self {
         waiting: WaitList::EMPTY,
+        calls: OrdMap::new(),
         guards: None,
         contended_at: 0,
         dropped: 0,
         queue_bytes: 0,
         batch_bytes_each: 0,
+        watches: Vec::new(),
     };
 }
 
@@ -127,6 +137,19 @@ impl State {
             self.queued_at = Instant::now_without_cache_update();
         }
         self.pushed += count as u64;
+    }
+
+    #[inline]
+    pub(super) fn is_watched(&self) -> bool {
+        self.pressure.watches.iter().any(|watch| watch.strong_count() > 0)
+    }
+
+    /// Tells the watchers of this mailbox of a message. Every slow path of a sender calls this.
+    #[inline]
+    pub(super) fn tell_watches(&self, is_remote: bool) {
+        for watch in self.pressure.watches.iter().filter_map(Weak::upgrade) {
+            watch.note_message(is_remote);
+        }
     }
 
     /// Returns the number of messages in the queue, not counting events.
