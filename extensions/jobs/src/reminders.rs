@@ -14,6 +14,7 @@
 mod ending;
 pub(crate) mod ordering;
 
+use std::any::TypeId;
 use std::fmt::Display;
 use std::future::IntoFuture;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use starlings_registry::DEFAULT_SCOPE;
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
-    Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
+    Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefCall, RefError, Supervisor,
 };
 use starlings_tables::durable::generated::{
     CancelReminders, Codec, EndReminder, Progress, Reminding, missed_occurrences,
@@ -166,7 +167,8 @@ impl Reminders {
     ///
     /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. Whatever `call` does after the
     /// first such commit is not retried, so let the handler enqueue a job for further work. A call can still take effect twice if it
-    /// is `#[local]` or has an idempotency key, or if the actor's node does not run `Reminders`.
+    /// is `#[local]` or has an idempotency key, or if the actor's node does not run `Reminders`. With `durable = true` instead of
+    /// `Strict`, `call` must return the call itself: any other future runs to its end at least once, and is not told what it missed.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -254,8 +256,8 @@ async fn deliver<A, C, R>(
 ) -> Outcome
 where
     A: Addressable,
-    C: IntoFuture<Output = Result<R, RefError>>,
-    R: JobResult,
+    C: IntoFuture<Output = Result<R, RefError>> + 'static,
+    R: JobResult + 'static,
 {
     let decoded = decode_kept(&args.bytes, 0)
         .and_then(|delivery: Delivery| Ok((node.read_kept(&delivery.encoded_ref(), 0)?, delivery)));
@@ -280,7 +282,11 @@ where
         async { answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of) }
     };
     let codec = A::durable_codec().and_then(|codec| codec.downcast_ref::<Codec>().copied());
-    let outcome = if let Some(codec) = codec {
+    // With `durable = true`, programs may rely on the retry of whatever their future does after a call.
+    let is_one_call = TypeId::of::<C>() == TypeId::of::<RefCall<A, R>>();
+    let outcome = if let Some(codec) = codec
+        && (is_one_call || codec.is_strict)
+    {
         // Each earlier run of this job has delivered one occurrence.
         let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
         delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());

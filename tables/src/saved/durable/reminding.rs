@@ -49,6 +49,8 @@ pub enum Progress {
 /// The functions of [`Durable`] for one actor type.
 #[derive(Debug, Clone, Copy)]
 pub struct Codec {
+    /// See [`Durable::IS_STRICT`].
+    pub is_strict: bool,
     encode: fn(&Node, &dyn Any) -> Option<Message>,
     send: fn(Target, &Request) -> BoxFuture<'static, Result<Bytes, RefError>>,
     decode: fn(&str, &[u8]) -> Result<BoxedReply, WireError>,
@@ -59,6 +61,7 @@ impl Codec {
     #[must_use]
     pub fn of<A: Durable>() -> Self {
         Self {
+            is_strict: A::IS_STRICT,
             encode: |node, message| encode_message::<A>(node, message.downcast_ref()?).ok(),
             send: |to, request| {
                 let mut call = A::request(to, encode(request).into());

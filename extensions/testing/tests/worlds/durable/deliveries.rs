@@ -55,11 +55,31 @@ impl Meter {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct StrictMeter {
+    total: u64,
+}
+
+#[actor(name = "test.delivered_strictly", durable = Strict)]
+impl StrictMeter {
+    #[call]
+    fn arm(&self, cx: &mut Cx<Self>) {
+        cx.enqueue(cx.remind("add", secs(1), &()));
+    }
+
+    #[call]
+    fn raise(&mut self, amount: u64) -> u64 {
+        self.total += amount;
+        self.total
+    }
+}
+
 async fn start(world: &World, reminders: Reminders) -> Fallible<Node> {
     let children = move || {
         vec![
             reminders.clone().into_child(),
             Keyed::<Meter>::default().shards(1).into_child("meters"),
+            Keyed::<StrictMeter>::default().shards(1).into_child("strict"),
         ]
     };
     let [node] = start_with(world, ["a"], Store::File, children).await?;
@@ -83,10 +103,26 @@ fn check_total(reminders: &Reminders, expected: u64) {
 
 #[test]
 fn all_concurrent_calls_of_a_delivery_take_effect() {
-    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| async move {
-        tokio::try_join!(meter.add(1).into_future(), meter.add(10).into_future()).map(drop)
+    seeds(1).run(async |world| {
+        let reminders = Reminders::new().deliver(|meter: Ref<StrictMeter>, _| async move {
+            tokio::try_join!(meter.raise(1).into_future(), meter.raise(10).into_future()).map(drop)
+        });
+        let node = start(&world, reminders).await?;
+        let meter: Ref<StrictMeter> = node.keyed("strict").get("gas");
+        meter.arm().await?;
+        sleep(secs(6)).await;
+        assert_eq!(meter.raise(0).await?, 11);
+        Ok(())
     });
-    check_total(&reminders, 11);
+}
+
+#[test]
+fn without_strict_a_closure_that_fails_after_a_commit_is_retried() {
+    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
+        meter.add(10).await?;
+        meter.fail_once(reminder).await
+    });
+    check_total(&reminders, 21);
 }
 
 #[test]

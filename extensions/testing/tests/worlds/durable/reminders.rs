@@ -8,10 +8,10 @@ use super::*;
 #[derive(Default, Serialize, Deserialize)]
 struct Plan {
     periods: u64,
-    refusals_left: u64,
+    refuses_until: Duration,
 }
 
-#[actor(name = "test.billed", durable = true)]
+#[actor(name = "test.billed", durable = Strict)]
 impl Plan {
     /// Sets or cancels the reminder, and returns the periods that were billed until then.
     #[call]
@@ -24,15 +24,14 @@ impl Plan {
     }
 
     #[call]
-    fn subscribe(&mut self, refusals: u64, cx: &mut Cx<Self>) {
-        self.refusals_left = refusals;
+    fn subscribe(&mut self, refusing_ms: u64, cx: &mut Cx<Self>) {
+        self.refuses_until = cx.node().unix_time() + ms(refusing_ms);
         cx.enqueue(cx.remind_every("bill", secs(10), secs(10), &()));
     }
 
     #[call]
     fn bill(&mut self, reminder: Reminder, cx: &mut Cx<Self>) -> Result<(), String> {
-        if self.refusals_left > 0 {
-            self.refusals_left -= 1;
+        if cx.node().unix_time() < self.refuses_until {
             return Err("the card was refused".to_owned());
         }
 
@@ -123,7 +122,7 @@ fn a_periodic_reminder_is_retried_counts_missed_occurrences_and_can_cancel_itsel
     seeds(1).run(async |world| {
         let [node] = start_with(&world, ["a"], Store::File, children).await?;
         let (plan, queue) = (plan(&node, 0), node.queue(Reminders::QUEUE));
-        plan.subscribe(1).await?;
+        plan.subscribe(10_300).await?;
         sleep(secs(15)).await;
         assert_eq!(plan.periods().await?, 1);
 
