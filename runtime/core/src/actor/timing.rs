@@ -154,10 +154,7 @@ impl ActorTimers {
             TimerKind::Once { event, .. } => return Some(event),
             TimerKind::Every(period, make) => (period, make),
         };
-        let core = self.cell.core();
-        if (core.has_routed_owner || self.node.supervisor_of_unit(core).is_some())
-            && let Some(activity) = self.cell.activity()
-        {
+        if let Some(activity) = self.cell.activity() {
             activity.note_tick();
         }
 

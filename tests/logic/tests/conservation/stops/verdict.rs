@@ -10,8 +10,11 @@ use super::case::{Case, Load, Stop};
 use super::stage::{Instance, Item, Ledger, Shared};
 use crate::case::{Nodes, Step};
 
-/// How much longer than its work a stop may take, for round trips to the other node, or to find an owner idle.
+/// How much longer than its work a stop may take, for round trips to the other node.
 const OVERHEAD_MAX: Duration = secs(2);
+
+/// The same for an owner that must first be found idle: for one second, and in several sweeps.
+const IDLE_OVERHEAD_MAX: Duration = secs(4);
 
 pub(super) struct Verdict<'a> {
     pub(super) case: Case,
@@ -69,7 +72,9 @@ impl Verdict<'_> {
         }
 
         let idle = self.ended - self.ledger.last_work_at.unwrap_or(self.began);
-        if matches!(self.case.load, Load::None | Load::Finite) && idle > OVERHEAD_MAX + tolerance {
+        let limit =
+            if self.case.stop == Stop::IdleOwner { IDLE_OVERHEAD_MAX } else { OVERHEAD_MAX };
+        if matches!(self.case.load, Load::None | Load::Finite) && idle > limit + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));
         }
         Ok(())
