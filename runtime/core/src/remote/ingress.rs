@@ -282,11 +282,7 @@ impl SessionIngress {
             | Header::Down { .. } => self.on_signal(header),
             // `Batch` has already unwrapped these.
             Header::Traced(_) | Header::TracedWide(_) | Header::TracedFlagged { .. } => {}
-            Header::Checked => {
-                return Err(ProtocolViolation(
-                    "received a message whose header announces a schema fingerprint that is missing".to_owned(),
-                ));
-            }
+            Header::Checked => return Err(missing_fingerprint()),
         }
         Ok(())
     }
@@ -352,6 +348,14 @@ impl SessionIngress {
         }
     }
 
+    fn note_exit_signal(&self, from: u64, to: u64, reason: &ExitReason, is_linked: bool) {
+        if is_linked {
+            self.ended(from, reason);
+        } else {
+            self.log_operator("exit", to);
+        }
+    }
+
     fn on_signal(&self, header: Header) {
         let remote = |serial| AnyPid::new(Arc::clone(&self.peer), serial);
         let (to, signal) = match header {
@@ -363,11 +367,7 @@ impl SessionIngress {
                 (to, Signal::UnlinkAck { from: remote(from), unlink })
             }
             Header::Exit { from, to, reason, linked } => {
-                if linked {
-                    self.ended(from, &reason);
-                } else {
-                    self.log_operator("exit", to);
-                }
+                self.note_exit_signal(from, to, &reason, linked);
                 (to, Signal::Exit { from: remote(from), reason: reason.bounded(), linked })
             }
             Header::Stop { to, reason } => {
@@ -530,4 +530,9 @@ impl SessionIngress {
     fn named(&self, name: &str) -> Option<Arc<dyn AnyCell>> {
         self.node.cell(self.node.whereis(name)?.serial())
     }
+}
+
+fn missing_fingerprint() -> ProtocolViolation {
+    let why = "received a message whose header announces a schema fingerprint that is missing";
+    ProtocolViolation(why.to_owned())
 }
