@@ -162,8 +162,8 @@ impl RegistryPort for NodeRegistry {
         node.names().finished_owner(name)
     }
 
-    fn awaits_release(&self, node: &Node, name: &str) -> bool {
-        node.names().awaits_release(name)
+    fn expects_release(&self, node: &Node, name: &str) -> bool {
+        node.names().expects_release(name)
     }
 
     fn count_values(&self, node: &Node) -> usize {

@@ -90,8 +90,8 @@ impl Names {
     /// Whether the exit of a name's owner is known, and its release has yet to arrive.
     #[doc(hidden)]
     #[must_use]
-    pub fn awaits_release(&self, name: &str) -> bool {
-        Key::new(name).is_ok_and(|name| self.0.read(|state| state.awaits_release(&name)))
+    pub fn expects_release(&self, name: &str) -> bool {
+        Key::new(name).is_ok_and(|name| self.0.read(|state| state.expects_release(&name)))
     }
 
     /// Makes a supervisor a candidate for a name. Returns `None` if the name is invalid.

@@ -129,6 +129,7 @@ pub mod generated {
     pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
     pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
     pub use super::replied::{PlainReply, Replied};
+    pub use super::requests::answer_queued_calls;
     pub use super::serving::serve;
     pub use super::sweep::host_task;
     pub use super::turn::{Sending, add_change, decline_if, end_turn};

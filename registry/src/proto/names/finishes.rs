@@ -58,7 +58,7 @@ impl State {
     }
 
     /// Whether a monitor or link has reported the exit of a name's owner, and its release has yet to arrive.
-    pub(crate) fn awaits_release(&self, name: &Key) -> bool {
+    pub(crate) fn expects_release(&self, name: &Key) -> bool {
         self.unwithdrawn.contains_key(name)
     }
 

@@ -118,7 +118,7 @@ impl State {
     /// facts.
     #[must_use]
     pub fn expected(&self, name: &Key) -> Option<Duration> {
-        let is_unannounced = self.awaits_release(name);
+        let is_unannounced = self.expects_release(name);
         self.handoffs.expected(name).or_else(|| is_unannounced.then_some(Duration::ZERO))
     }
 

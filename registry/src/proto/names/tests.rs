@@ -381,12 +381,12 @@ fn a_finish_arrives_with_the_release_and_outlasts_its_node_until_it_expires() {
     for node in &mut nodes {
         node.handle(NOW, Input::Ended(&owner), &mut Vec::new());
     }
-    assert!(nodes[1].awaits_release(&name));
+    assert!(nodes[1].expects_release(&name));
     assert!(!nodes[0].has_left());
 
     settle(NOW, &mut nodes);
     nodes[1].handle(NOW, Input::Ended(&owner), &mut Vec::new());
-    assert!(!nodes[1].awaits_release(&name));
+    assert!(!nodes[1].expects_release(&name));
 
     nodes[1].handle(NOW, Input::Down(owner.instance()), &mut Vec::new());
     for node in &mut nodes {

@@ -420,10 +420,10 @@ impl<A: Actor> Cx<A> {
         self.common.started().tasks.cancel(task)
     }
 
-    /// Whether an event must be handled before the next message.
+    /// Takes an event that must be handled before the next message.
     #[doc(hidden)]
-    pub fn has_next_event(&mut self) -> bool {
-        self.common.has_next()
+    pub fn take_next_event(&mut self) -> Option<Info> {
+        self.common.take_next(&*self.cell)
     }
 
     /// Makes metrics and reports name the method of a message that the running handler has unpacked.

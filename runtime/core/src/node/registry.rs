@@ -181,7 +181,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
 
     /// Whether the exit of a name's owner is known, and its release has yet to arrive.
     #[doc(hidden)]
-    fn awaits_release(&self, node: &Node, name: &str) -> bool {
+    fn expects_release(&self, node: &Node, name: &str) -> bool {
         let _ = (node, name);
         false
     }

@@ -107,10 +107,10 @@ impl Supervisor {
     }
 
     /// Whether the name only looks free, because the news of an exit has overtaken the release.
-    pub(super) fn awaits_release(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
+    pub(super) fn expects_release(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
         let watched = self.watched_names.get(&key).filter(|_| self.can_finish(key));
         let Some((watched, names)) = watched.zip(cx.node().registry()) else { return false };
-        names.awaits_release(cx.node(), &watched.name)
+        names.expects_release(cx.node(), &watched.name)
     }
 
     /// Learns of the finish of this supervisor's child from the release, because no exit is read during a start or a stop.

@@ -159,7 +159,7 @@ impl Supervisor {
         }
         self.set_alarm(cx);
 
-        if self.awaits_release(key, cx) {
+        if self.expects_release(key, cx) {
             return false;
         }
         if self.has_finished_elsewhere(key, cx) {

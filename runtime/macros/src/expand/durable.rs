@@ -35,6 +35,12 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
     }
 }
 
+/// Generates the wait for the idempotent calls that came before a message.
+pub(super) fn earlier_calls(actor: &Actor) -> TokenStream {
+    let (durable, cx) = (actor.options.durable(), context());
+    quote!(#durable::generated::answer_queued_calls(self, #cx).await?;)
+}
+
 /// Generates a turn, which evaluates to the value of its handler, or else to the reason for the rollback.
 pub(super) fn turn(actor: &Actor, function: &Function, has_caller: bool) -> TokenStream {
     let (rt, durable, cx) = (&actor.options.runtime, actor.options.durable(), context());

@@ -21,13 +21,13 @@ pub(super) fn add_items(options: &Options, block: &mut ItemImpl) {
     block.items.push(parse_quote! {
         #[call]
         #[doc(hidden)]
-        fn __starlings_durable(
+        async fn __starlings_durable(
             &mut self,
             __starlings_request: #durable::generated::Bytes,
             __starlings_reply: #rt::Reply<#durable::generated::Bytes>,
             __starlings_cx: &mut #rt::Cx<Self>,
-        ) {
-            #durable::generated::serve(self, &__starlings_request, __starlings_reply, __starlings_cx);
+        ) -> #rt::Result<()> {
+            #durable::generated::serve(self, &__starlings_request, __starlings_reply, __starlings_cx).await
         }
     });
 }
@@ -53,7 +53,7 @@ pub(super) fn check(actor: &Actor) -> Result<()> {
         return refuse(terminate.span(), help);
     }
     let mut functions = methods.iter().map(|it| &it.function).chain(infos).chain([init]);
-    if let Some(function) = functions.find(|it| it.is_async) {
+    if let Some(function) = functions.find(|it| it.is_async && !it.is_durable_entry()) {
         let help = "init and the handlers of a durable actor must not be async, because each is one \
                     transaction: use cx.send for another durable actor, and a job or cx.task for I/O";
         return refuse(function.span(), help);

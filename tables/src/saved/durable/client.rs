@@ -69,7 +69,6 @@ pub trait Idempotent<R> {
     /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes only while a host of
     /// the actor reaches the store, whatever the wall clocks do.
     ///
-    /// Unless the actor's node has a replica of its store, messages without an ID may overtake a call that is still awaited.
     ///
     /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`
     /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::service::Form;
-use starlings_runtime::{Cx, ExitReason, Target};
+use starlings_runtime::{Cx, ExitReason, Node, Target};
 
 use super::Durable;
 use super::backlog::Backlogs;
@@ -18,6 +18,7 @@ use crate::error::TableError;
 use crate::saved::fields::Loaded;
 use crate::saved::instance::Instance;
 use crate::saved::write_queue::WritePermit;
+use crate::store::StateKey;
 
 /// Makes an instance the owner of its record, and returns the stored state, or else the first one.
 pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
@@ -53,11 +54,17 @@ pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason>
 fn resume_of<A: Durable>(cx: &Cx<A>, instance: &Instance) -> Resume {
     let (pid, node, key) = (cx.pid(), cx.node().clone(), instance.key.clone());
     Arc::new(move || {
-        let own = Target::at::<A>(&node, Receiver::of::<A>().address_of(&key).parts());
-        let (_, message, _) = A::request(own, encode(&Request::Resume).into()).into_parts();
+        let message = resume_message::<A>(&node, &key);
         let pid = pid.clone();
         Box::pin(async move { pid.cast_wait(message).await.is_ok() })
     })
+}
+
+/// The message with which an instance lets itself handle what it has queued or read.
+pub(super) fn resume_message<A: Durable>(node: &Node, key: &StateKey) -> A::Message {
+    let own = Target::at::<A>(node, Receiver::of::<A>().address_of(key).parts());
+    let (_, message, _) = A::request(own, encode(&Request::Resume).into()).into_parts();
+    message
 }
 
 impl Instance {

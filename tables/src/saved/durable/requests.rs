@@ -1,5 +1,8 @@
 //! Idempotent calls, whose request IDs are rows. A node with a replica looks an ID up at once, and any other in batches.
 //!
+//! A batch ends at a message that its first call puts into the mailbox, or at any earlier message without an ID. So it keeps its
+//! place among the other messages, and a drain waits for it.
+//!
 //! Invariant: an instance remembers each ID that it has added, until it begins a lookup after that commit. One lookup is under way
 //! at a time, so an ID that has not expired is either remembered or found.
 
@@ -9,23 +12,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Problem;
-use starlings_runtime::{CallError, Cx, Reply};
+use starlings_runtime::{Cx, Overflow, Reply, Result};
 use tokio::time::sleep;
 
 use super::Durable;
+use super::loading::resume_message;
 use super::row_store::{PAGE_LEN, table_name};
-use super::serving::{apply_call, digest};
+use super::serving::{apply_call, digest, handle_next_events};
 use super::stored::{EXPIRIES, REQUESTS, RequestRow, decode, request_key};
+use super::turn::instance_of;
 use super::wire::{Message, Response, encode};
 use crate::proto::{HEARTBEAT, View};
 use crate::saved::instance::{Instance, State};
-use crate::store::StateKey;
 
 /// Most bytes of all request IDs and replies in the tables, since each replica has them in memory. Calls with new IDs then fail.
 const TABLES_BYTES_MAX: usize = 256 << 20;
-
-/// Most calls of one instance that wait for a lookup. Further ones fail with `Overloaded`, as if its mailbox were full.
-const WAITING_MAX: usize = 16_384;
 
 #[derive(Default)]
 pub(super) struct Requests {
@@ -34,10 +35,6 @@ pub(super) struct Requests {
     /// The same IDs, each after the number of its commit, oldest first.
     commits: VecDeque<(u64, String)>,
     waiting: VecDeque<Call>,
-    /// For how many of the first calls `found` has the result of their lookup.
-    ready_len: usize,
-    found: OrdMap<Vec<u8>, Bytes>,
-    is_running: bool,
 }
 
 pub(super) struct Call {
@@ -50,21 +47,6 @@ impl Requests {
     pub(super) fn on_added(&mut self, commit: u64, request_id: String, row: RequestRow) {
         self.commits.push_back((commit, request_id.clone()));
         self.added.insert(request_id, row);
-    }
-
-    /// Returns the keys of the next lookup, and the number of their calls. If there are none, the driver must stop.
-    fn begin_lookup(&mut self, actor: &StateKey) -> (OrdSet<Vec<u8>>, usize) {
-        self.found.clear();
-        self.is_running = !self.waiting.is_empty();
-        let calls = self.waiting.iter().take(PAGE_LEN);
-        (calls.clone().map(|call| request_key(actor, &call.request_id)).collect(), calls.len())
-    }
-
-    fn take_ready(&mut self, actor: &StateKey) -> Option<(Call, Option<Bytes>)> {
-        self.ready_len = self.ready_len.checked_sub(1)?;
-        let call = self.waiting.pop_front()?;
-        let stored = self.found.get(&request_key(actor, &call.request_id)).cloned();
-        Some((call, stored))
     }
 }
 
@@ -81,48 +63,34 @@ impl State {
 }
 
 impl Instance {
-    fn queue_call(self: &Arc<Self>, call: Call) {
-        if self.state.lock().book().requests.waiting.len() >= WAITING_MAX {
-            return call.reply.fail(CallError::Overloaded);
-        }
-
-        let mut state = self.state.lock();
-        let requests = &mut state.book().requests;
-        requests.waiting.push_back(call);
-        let was_running = std::mem::replace(&mut requests.is_running, true);
-        drop(state);
-
-        if !was_running {
-            self.tables.node().run(Arc::clone(self).drive_lookups());
-        }
-    }
-
-    async fn drive_lookups(self: Arc<Self>) {
+    /// Looks up the IDs of the queued calls. Returns `None` if the instance can no longer commit, or no caller waits.
+    async fn look_up_queued_calls(&self) -> Option<OrdMap<Vec<u8>, Bytes>> {
         loop {
-            let (keys, len) = self.state.lock().forget_stored_requests().begin_lookup(&self.key);
-            if len == 0 {
-                return;
-            }
-            let Ok(found) = self.tables.find_rows(REQUESTS, keys).await else {
-                sleep(HEARTBEAT).await;
-                continue;
-            };
-
-            {
+            let keys: OrdSet<_> = {
                 let mut state = self.state.lock();
-                state.book().requests.found = found;
-                state.book().requests.ready_len = len;
+                let is_awaited = |call: &Call| !call.reply.is_given_up();
+                if state.output.has_failed()
+                    || !state.book().requests.waiting.iter().any(is_awaited)
+                {
+                    return None;
+                }
+                state
+                    .forget_stored_requests()
+                    .waiting
+                    .iter()
+                    .map(|call| request_key(&self.key, &call.request_id))
+                    .collect()
+            };
+            if let Ok(found) = self.tables.find_rows(REQUESTS, keys).await {
+                return Some(found);
             }
-            if !self.resume_until(|book| book.requests.ready_len == 0).await {
-                self.return_calls();
-            }
+            sleep(HEARTBEAT).await;
         }
     }
 
     /// Lets the callers of an instance that takes no more messages try its successor.
     pub(super) fn return_calls(&self) {
         let mut state = self.state.lock();
-        state.book().requests.ready_len = 0;
         let calls = std::mem::take(&mut state.book().requests.waiting);
         drop(state);
 
@@ -134,7 +102,7 @@ impl Instance {
     /// Returns the replica for a lookup, unless the call must queue. It has all commits of this actor.
     fn replica_for_lookup(&self) -> Option<Arc<View>> {
         let mut state = self.state.lock();
-        if self.tables.database().is_some() || state.book().requests.is_running {
+        if self.tables.database().is_some() || !state.book().requests.waiting.is_empty() {
             return None;
         }
         state.forget_stored_requests();
@@ -169,29 +137,62 @@ impl Instance {
     }
 }
 
-pub(super) fn on_call<A: Durable>(
-    instance: &Arc<Instance>,
+pub(super) async fn on_call<A: Durable>(
+    instance: &Instance,
     actor: &mut A,
     cx: &mut Cx<A>,
     call: Call,
-) {
-    let Some(view) = instance.replica_for_lookup() else { return instance.queue_call(call) };
-    let row = view.rows.get(table_name(REQUESTS), &request_key(&instance.key, &call.request_id));
-    answer(instance, actor, cx, call, row.map(crate::proto::row::Row::value));
+) -> Result<()> {
+    if let Some(view) = instance.replica_for_lookup() {
+        let row =
+            view.rows.get(table_name(REQUESTS), &request_key(&instance.key, &call.request_id));
+        answer(instance, actor, cx, call, row.map(crate::proto::row::Row::value));
+        return Ok(());
+    }
+
+    instance.state.lock().book().requests.waiting.push_back(call);
+    let batch_len = instance.state.lock().book().requests.waiting.len();
+    let may_wait =
+        if batch_len == 1 { end_batch_later(instance, cx) } else { batch_len < PAGE_LEN };
+    if may_wait { Ok(()) } else { answer_queued_calls(actor, cx).await }
 }
 
-/// Answers the next call that was looked up. Returns `false` if there is none.
-pub(super) fn handle_next<A: Durable>(instance: &Instance, actor: &mut A, cx: &mut Cx<A>) -> bool {
-    let Some((call, stored)) = instance.state.lock().book().requests.take_ready(&instance.key)
-    else {
-        return false;
+/// Returns `false` if the mailbox refuses the message that ends a batch, or might drop it.
+fn end_batch_later<A: Durable>(instance: &Instance, cx: &Cx<A>) -> bool {
+    matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait)
+        && cx.pid().cast(resume_message::<A>(cx.node(), &instance.key)).is_ok()
+}
+
+/// Answers the idempotent calls that wait for a lookup.
+pub async fn answer_queued_calls<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> Result<()> {
+    let instance = instance_of(cx);
+    if instance.state.lock().book().requests.waiting.is_empty() {
+        return Ok(());
+    }
+    Box::pin(answer_batch(&instance, actor, cx)).await
+}
+
+async fn answer_batch<A: Durable>(
+    instance: &Instance,
+    actor: &mut A,
+    cx: &mut Cx<A>,
+) -> Result<()> {
+    let Some(found) = instance.look_up_queued_calls().await else {
+        instance.return_calls();
+        return Ok(());
     };
 
-    // A caller that has given up may have sent further messages, which this call must not follow.
-    if !call.reply.is_given_up() {
-        answer(instance, actor, cx, call, stored.as_deref());
+    loop {
+        instance.until(|state| !state.is_full()).await;
+        let Some(call) = instance.state.lock().book().requests.waiting.pop_front() else {
+            return Ok(());
+        };
+        if !call.reply.is_given_up() {
+            let stored = found.get(&request_key(&instance.key, &call.request_id));
+            answer(instance, actor, cx, call, stored.map(AsRef::as_ref));
+            handle_next_events(actor, cx).await?;
+        }
     }
-    true
 }
 
 fn answer<A: Durable>(

@@ -15,16 +15,21 @@ use super::turn::{decline_if, end_turn, instance_of};
 use super::wire::{Message, Request, Response, encode};
 use super::{Durable, embedded, receiving};
 
-/// Most stored messages and calls that an actor handles before the next message of its mailbox.
+/// Most stored messages that an actor handles before the next message of its mailbox.
 const RESUME_LEN_MAX: usize = 64;
 
 /// Answers an encoded `Request`.
-pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx: &mut Cx<A>) {
+pub async fn serve<A: Durable>(
+    actor: &mut A,
+    request: &[u8],
+    reply: Reply<Bytes>,
+    cx: &mut Cx<A>,
+) -> starlings_runtime::Result<()> {
     let instance = instance_of(cx);
     let has_rows = instance.in_rows().is_some();
     let response = match postcard::from_bytes(request) {
         Ok(Request::Call { request_id, message }) if has_rows => {
-            return requests::on_call(&instance, actor, cx, Call { request_id, message, reply });
+            return requests::on_call(&instance, actor, cx, Call { request_id, message, reply }).await;
         }
         Ok(Request::Read { channels }) => {
             if has_rows {
@@ -32,7 +37,7 @@ pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx:
             }
             Response::Done
         }
-        Ok(Request::Resume) => resume(actor, cx),
+        Ok(Request::Resume) => resume(actor, cx).await?,
         Ok(Request::Watch(ticket)) => instance.watch(ticket),
         Ok(Request::Remind { ticket, occurrence, message }) => {
             remind(actor, cx, ticket, &occurrence, message.as_ref())
@@ -46,29 +51,46 @@ pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx:
         Ok(Request::Deliver { line, stamp, first, messages }) => {
             embedded::deliver(actor, cx, (line, stamp), first, &messages).unwrap_or_else(|refusal| refusal)
         }
-        Ok(Request::Release { line, stamp }) => return embedded::release(&instance, line, stamp, reply),
+        Ok(Request::Release { line, stamp }) => {
+            embedded::release(&instance, line, stamp, reply);
+            return Ok(());
+        }
         Ok(Request::Wake { marker }) => embedded::wake(&instance, marker),
         Ok(Request::Repair { line, number, discards }) => embedded::repair(&instance, line, number, discards),
         Err(_) => Response::Refused("the request is that of a later release".to_owned()),
     };
     reply.send(encode(&response).into());
+    Ok(())
 }
 
-/// Handles the calls and the messages that were read, in turns.
-fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> Response {
+/// Handles the queued calls, and the messages that were read.
+async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime::Result<Response> {
+    requests::answer_queued_calls(actor, cx).await?;
+
     let instance = instance_of(cx);
-    for turn in 0..RESUME_LEN_MAX {
-        let has_handled = (turn % 2 == 0 && requests::handle_next(&instance, actor, cx))
-            || receiving::handle_next(&instance, actor, cx)
-            || requests::handle_next(&instance, actor, cx);
-        if !has_handled || cx.has_next_event() || instance.state.lock().is_full() {
+    for _ in 0..RESUME_LEN_MAX {
+        if instance.state.lock().is_full() || !receiving::handle_next(&instance, actor, cx) {
             break;
         }
+        handle_next_events(actor, cx).await?;
     }
 
     instance.state.lock().book().resume_count += 1;
     instance.changed.notify_waiters();
-    Response::Done
+    Ok(Response::Done)
+}
+
+/// Handles the events that a turn has put before the next message.
+pub(super) async fn handle_next_events<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+) -> starlings_runtime::Result<()> {
+    while let Some(event) = cx.take_next_event() {
+        instance_of(cx).until(|state| !state.is_full()).await;
+        actor.info(event, cx).await?;
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(())
 }
 
 /// Runs the handler of a call whose request ID is new.

@@ -243,3 +243,21 @@ fn a_call_that_times_out_during_its_lookup_never_runs() {
         Ok(())
     });
 }
+
+#[test]
+fn calls_with_and_without_request_ids_keep_their_order() {
+    on_each(BOTH, bank, async |_, node| {
+        let account = account(&node, "k");
+        account.deposit(1).await?;
+
+        let (first, second, balance) = tokio::join!(
+            biased;
+            account.deposit(2).idempotency_key("1"),
+            account.deposit(4).idempotency_key("2"),
+            account.balance().into_future(),
+        );
+        first.and(second)?;
+        assert_eq!(balance?, OPENING_BALANCE + 7);
+        Ok(())
+    });
+}
