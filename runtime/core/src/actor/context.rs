@@ -420,7 +420,13 @@ impl<A: Actor> Cx<A> {
         self.common.started().tasks.cancel(task)
     }
 
-    /// Takes an event that must be handled before the next message.
+    /// Whether an event must be handled before the next message.
+    #[doc(hidden)]
+    pub fn has_next_event(&mut self) -> bool {
+        self.common.has_next()
+    }
+
+    /// Takes such an event.
     #[doc(hidden)]
     pub fn take_next_event(&mut self) -> Option<Info> {
         self.common.take_next(&*self.cell)

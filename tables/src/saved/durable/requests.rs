@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Durable;
 use super::loading::resume_message;
 use super::row_store::{PAGE_LEN, table_name};
-use super::serving::{apply_call, digest, handle_next_events};
+use super::serving::{apply_call, digest};
 use super::stored::{EXPIRIES, REQUESTS, RequestRow, decode, request_key};
 use super::turn::instance_of;
 use super::wire::{Message, Response, encode};
@@ -184,13 +184,18 @@ async fn answer_batch<A: Durable>(
 
     loop {
         instance.until(|state| !state.is_full()).await;
+        if let Some(event) = cx.take_next_event() {
+            actor.info(event, cx).await?;
+            tokio::task::coop::consume_budget().await;
+            continue;
+        }
+
         let Some(call) = instance.state.lock().book().requests.waiting.pop_front() else {
             return Ok(());
         };
         if !call.reply.is_given_up() {
             let stored = found.get(&request_key(&instance.key, &call.request_id));
             answer(instance, actor, cx, call, stored.map(AsRef::as_ref));
-            handle_next_events(actor, cx).await?;
         }
     }
 }

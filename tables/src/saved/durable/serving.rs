@@ -69,28 +69,15 @@ async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime:
 
     let instance = instance_of(cx);
     for _ in 0..RESUME_LEN_MAX {
-        if instance.state.lock().is_full() || !receiving::handle_next(&instance, actor, cx) {
+        let must_pause = cx.has_next_event() || instance.state.lock().is_full();
+        if must_pause || !receiving::handle_next(&instance, actor, cx) {
             break;
         }
-        handle_next_events(actor, cx).await?;
     }
 
     instance.state.lock().book().resume_count += 1;
     instance.changed.notify_waiters();
     Ok(Response::Done)
-}
-
-/// Handles the events that a turn has put before the next message.
-pub(super) async fn handle_next_events<A: Durable>(
-    actor: &mut A,
-    cx: &mut Cx<A>,
-) -> starlings_runtime::Result<()> {
-    while let Some(event) = cx.take_next_event() {
-        instance_of(cx).until(|state| !state.is_full()).await;
-        actor.info(event, cx).await?;
-        tokio::task::coop::consume_budget().await;
-    }
-    Ok(())
 }
 
 /// Runs the handler of a call whose request ID is new.
