@@ -4,11 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::Node;
 use super::phases::Phase;
 use crate::life::cell::AnyCell;
-use crate::life::quiet::busy_types;
+use crate::life::core::Core;
+use crate::life::quiet::{Members, busy_types};
+use crate::ordered::OrdMap;
 use crate::proto::stop::Input;
+use crate::proto::supervision;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
 
@@ -29,7 +34,8 @@ impl Node {
     /// that awaits the shutdown counts as unfinished work, so an actor should await it in a task instead.
     ///
     /// A supervisor may take as long as the shutdown times of its children allow, which can be forever. Any other actor
-    /// is killed if it does not stop within 5 s. Any number of callers can wait for the same shutdown. An actor or
+    /// is killed if it does not stop within 5 s, or within a longer `Shutdown::After` from its supervisor on another node.
+    /// Any number of callers can wait for the same shutdown. An actor or
     /// remote function on the node can call this too, and is stopped by the shutdown. Modelled on OTP's `init:stop/0`.
     ///
     /// Before the sessions close, the node sends other nodes its queued casts, handoff state, cache writes and published
@@ -206,29 +212,48 @@ impl Node {
     }
 
     /// Stops the selected actors. Supervisors get as long as they need; other actors are killed after
-    /// [`SHUTDOWN_GRACE`].
+    /// their [`time_to_stop`].
     async fn stop_all(&self, which: impl Fn(&Arc<dyn AnyCell>) -> bool) {
         let chosen = self.actors().into_iter().filter(which);
         let (supervisors, mut others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
         let supervisors_exited = all_exited(&supervisors);
-        let others_exited = all_exited(&others);
         for cell in supervisors.iter().chain(&others) {
             cell.stop(ExitReason::Shutdown);
         }
-        if self.timeout(SHUTDOWN_GRACE, others_exited).await.is_none() {
-            let late = others.iter().filter(|cell| !cell.core().has_stopped());
-            self.kill_all(late.cloned().collect()).await;
-            // The children of an actor that has stopped have their own times.
-            others.retain(|cell| cell.core().has_stopped());
-            all_exited(&others).await;
+
+        let began = Instant::now();
+        let mut by_time = OrdMap::<Duration, Members>::new();
+        for cell in &others {
+            by_time.entry(time_to_stop(cell.core())).or_default().push(Arc::clone(cell));
         }
+        for (time, mut group) in by_time {
+            let time_left = time.saturating_sub(began.elapsed());
+            if self.timeout(time_left, all_exited(&group)).await.is_none() {
+                group.retain(|cell| !cell.core().has_stopped());
+                self.kill_all(group).await;
+            }
+        }
+
+        // The children of an actor that has stopped have their own times.
+        others.retain(|cell| cell.core().has_stopped());
+        all_exited(&others).await;
         supervisors_exited.await;
     }
 
     pub(super) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.cells(|cell| cell.is_actor())
     }
+}
+
+/// How long an actor may take to stop when its node stops it.
+fn time_to_stop(core: &Core) -> Duration {
+    if let Some(supervision::Shutdown::After(time)) = core.shutdown()
+        && core.parent().is_some_and(|parent| !parent.is_local())
+    {
+        return time.max(SHUTDOWN_GRACE);
+    }
+    SHUTDOWN_GRACE
 }
 
 /// A guard for a shutdown in progress. Dropping it reports that the shutdown is over, even if the runtime was dropped

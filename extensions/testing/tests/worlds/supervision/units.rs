@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 use starlings::prelude::*;
-use starlings::{Backoff, NodeBuilder};
+use starlings::{Backoff, NodeBuilder, Shutdown};
 use starlings_fixtures::{Fallible, ms, secs, seeds};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
@@ -86,10 +86,25 @@ impl Owner {
     }
 }
 
+struct SlowSaver(Arc<Tally>);
+
+#[actor(name = "test.units.slow_saver")]
+impl SlowSaver {
+    fn init(#[local] tally: Arc<Tally>) -> Self {
+        Self(tally)
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason) {
+        sleep(secs(8)).await;
+        self.0.saves.fetch_add(1, SeqCst);
+    }
+}
+
 async fn start(world: &World, tally: &Arc<Tally>) -> Fallible<[Node; 2]> {
     let tally = Arc::clone(tally);
     let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
-        Ok(builder.provide(Arc::clone(&tally)).spawnable::<Worker>().start().await?)
+        let builder = builder.spawnable::<Worker>().spawnable::<SlowSaver>();
+        Ok(builder.provide(Arc::clone(&tally)).start().await?)
     };
     let [a, b] = world.start(["a", "b"], startup).await?;
     let owners = Keyed::<Owner>::by(|_| ()).idle(secs(2));
@@ -162,6 +177,25 @@ fn busy_children_leave_a_drained_owner_time_to_terminate() {
 
         assert_eq!(a.drain(&owner, secs(2)).await, ExitReason::Shutdown);
         assert_eq!((tally.saves.load(SeqCst), tally.steps.load(SeqCst)), (1, 30));
+        Ok(())
+    });
+}
+
+#[test]
+fn each_placed_child_has_its_own_shutdown_time_when_its_host_stops() {
+    seeds(1).run(async |world| {
+        let tally = Arc::default();
+        let [a, b] = start(&world, &tally).await?;
+        for time in [secs(12), secs(6)] {
+            let child = spec_on::<SlowSaver>(Placement::FirstOf(vec![b.name().clone()]), ());
+            Supervisor::one_for_one()
+                .child(child.shutdown(Shutdown::After(time)))
+                .start(&a)
+                .await?;
+        }
+
+        b.shutdown().await;
+        assert_eq!(tally.saves.load(SeqCst), 1);
         Ok(())
     });
 }
