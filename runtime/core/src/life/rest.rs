@@ -26,7 +26,7 @@ pub(super) struct Rest {
     owner_handled: Option<u64>,
     trail: Arc<Trail>,
     /// The answers that the nodes of remote children still owe.
-    answers: Vec<oneshot::Receiver<()>>,
+    answers: Vec<oneshot::Receiver<u64>>,
 }
 
 /// Follows the work of local actors, until it is dropped.

@@ -92,6 +92,7 @@ impl Node {
         expects_start: &(dyn Fn() -> bool + Sync),
     ) {
         let awaits_start = || expects_start() && has_casts_for_children(self, supervisor);
+        let mut last_count = None;
         while let Some(members) = list() {
             let senders = Arc::<Watch>::default();
             senders.add(&members);
@@ -105,12 +106,13 @@ impl Node {
             let parents = self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())));
             let answers = self.ask_remote_members(&parents, scope == Scope::Children);
             let is_local = answers.is_empty();
-            for answer in answers {
-                let _ = answer.await;
-            }
-            if is_local || !senders.has_remote_senders() {
+            let is_spread = scope == Scope::Children && answers.len() > 1;
+            let count = Some(remote::sum_of(answers).await);
+            let has_more_work = senders.has_remote_senders() || (is_spread && count != last_count);
+            if is_local || !has_more_work {
                 return;
             }
+            last_count = count;
         }
     }
 

@@ -152,6 +152,27 @@ fn children_on_two_nodes_drain_together() {
 }
 
 #[test]
+fn children_on_two_nodes_drain_together_when_their_owner_is_on_a_third() {
+    seeds(1).run(async |world| {
+        let tally = Arc::<Tally>::default();
+        let shared = Arc::clone(&tally);
+        let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+            Ok(builder.provide(Arc::clone(&shared)).spawnable::<Worker>().start().await?)
+        };
+        let [a, b, c] = world.start(["a", "b", "c"], startup).await?;
+
+        let owner = a.spawn::<Owner>(()).await?;
+        let first = owner.hire(b.name().clone(), 0).await?;
+        let second = owner.hire(c.name().clone(), 0).await?;
+        first.step([first.clone(), second].into_iter().cycle().take(24).collect())?;
+
+        a.stop_within(&owner, ExitReason::Shutdown, secs(30)).await;
+        assert_eq!(tally.steps.load(SeqCst), 25);
+        Ok(())
+    });
+}
+
+#[test]
 fn casts_wait_for_a_restart_after_the_owner_has_stopped_if_it_is_due_in_time() {
     seeds(1).run(async |world| {
         let tally = Arc::default();

@@ -1,20 +1,51 @@
 //! The members of a unit that run on other nodes. Each of those nodes waits for its own, when it is asked.
 //!
 //! The question and the answer each follow a flush, so that neither overtakes a cast between members.
+//!
+//! The answer counts the messages that the members had accepted when the question arrived. Members on two such nodes can give
+//! each other work unseen, so a unit that stops asks again until the counts stay the same.
 
 use std::future::pending;
 use std::sync::Arc;
+use std::task::Waker;
 
 use tokio::sync::oneshot;
 
 use super::workers_among;
+use crate::error::CallError;
 use crate::life::draining::RECHECK_INTERVAL;
 use crate::life::quiet::{Members, Scope};
 use crate::life::rest::Trail;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
+use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
+use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{CallRef, Header};
+
+/// Receives an answer. It is dropped without a count if the peer refuses the question or is lost.
+struct CountSlot(oneshot::Sender<u64>);
+
+impl ReplySlot for CountSlot {
+    fn fill(self: Box<Self>, _: Source<'_>, answer: Result<&[u8], CallError>) -> Option<Waker> {
+        let bytes = <[u8; 8]>::try_from(answer.ok()?).ok()?;
+        let _ = self.0.send(u64::from_le_bytes(bytes));
+        None
+    }
+}
+
+/// Waits for all answers, and adds up their counts.
+pub(super) async fn sum_of(answers: Vec<oneshot::Receiver<u64>>) -> u64 {
+    let mut sum = 0_u64;
+    for answer in answers {
+        sum = sum.wrapping_add(answer.await.unwrap_or_default());
+    }
+    sum
+}
+
+fn count_accepted(members: &Members) -> u64 {
+    members.iter().map(|cell| cell.fill()).map(|fill| fill.handled + fill.len).sum()
+}
 
 impl Node {
     /// Asks the nodes on which these actors have children to answer when those have finished their work.
@@ -22,7 +53,7 @@ impl Node {
         &self,
         parents: &Members,
         is_stopping: bool,
-    ) -> Vec<oneshot::Receiver<()>> {
+    ) -> Vec<oneshot::Receiver<u64>> {
         let mut answers = Vec::new();
         for parent in parents {
             let from = parent.core().pid().serial();
@@ -41,16 +72,21 @@ impl Node {
         peer: Arc<Peer>,
         from: u64,
         is_stopping: bool,
-    ) -> oneshot::Receiver<()> {
+    ) -> oneshot::Receiver<u64> {
         let (sender, answer) = oneshot::channel();
         let node = self.clone();
         self.run(async move {
             peer.flush_lanes(&node).await;
-            let header = |call| Header::AwaitChildren { call, from, is_stopping };
-            if peer.reports_starts() {
-                let _ = peer.ask(&node, LaneKey::RETURNS, header).await;
+            if !peer.reports_starts() {
+                return;
             }
-            let _ = sender.send(());
+
+            let call = node.next_call();
+            let header = Header::AwaitChildren { call, from, is_stopping };
+            peer.wait_for(call, Box::new(CountSlot(sender)));
+            if peer.send_in_order(LaneKey::RETURNS, &header).is_err() {
+                drop(peer.take_slot(call));
+            }
         });
         answer
     }
@@ -66,6 +102,7 @@ impl Node {
         let (node, peer) = (self.clone(), Arc::clone(peer));
         self.run(async move {
             let list = || node.with_descendants(node.children_of_remote(&peer, parent));
+            let accepted = count_accepted(&workers_among(list()));
             if is_stopping {
                 node.until_quiet(Scope::Children, &|| Some(workers_among(list()))).await;
             } else {
@@ -75,11 +112,13 @@ impl Node {
                 }
             }
 
-            for answer in node.ask_remote_members(&list(), is_stopping) {
-                let _ = answer.await;
-            }
+            let answers = node.ask_remote_members(&list(), is_stopping);
+            let count = accepted.wrapping_add(sum_of(answers).await);
             peer.flush_lanes(&node).await;
-            peer.acknowledge(call);
+            let _ = peer.answer(LaneKey::RETURNS, &Header::Reply { call }, &mut |out| {
+                out.end().extend(count.to_le_bytes());
+                Ok(())
+            });
         });
     }
 }
