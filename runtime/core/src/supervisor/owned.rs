@@ -30,7 +30,7 @@ impl<A: Actor> Cx<A> {
     /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They first finish their
     /// messages together, including those that they send each other, for at most the longest [shutdown time](ChildSpec::shutdown)
     /// among them. Then they stop in reverse start order, each within its own shutdown time. A child's work also keeps a keyed
-    /// owner from being passivated.
+    /// owner from being passivated. After this actor has exited, a child that crashes is not restarted.
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
     /// more restarts than [`Cx::children_intensity`] allows, all of them are stopped, and this actor exits with an error.
@@ -63,8 +63,9 @@ impl<A: Actor> Cx<A> {
     /// supervisor. Returns the pid of the first instance. If a [significant](ChildSpec::significant) child exits by itself and
     /// is not restarted, this actor stops too: with the same reason after `Normal` or `Shutdown`, and otherwise with an error.
     ///
-    /// When this actor exits, the children of such a supervisor also handle their queued messages. Put large numbers of
-    /// independent children under a [dynamic](Supervisor::dynamic) one, which stops them concurrently.
+    /// When this actor exits, the children of such a supervisor also handle their queued messages, but their restarts are not
+    /// awaited. Put large numbers of independent children under a [dynamic](Supervisor::dynamic) supervisor, which
+    /// stops them concurrently.
     ///
     /// # Errors
     /// The same as for [`Cx::child`].
