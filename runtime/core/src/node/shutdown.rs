@@ -227,7 +227,7 @@ impl Node {
         for cell in &others {
             by_time.entry(time_to_stop(cell.core())).or_default().push(Arc::clone(cell));
         }
-        for (time, mut group) in by_time {
+        while let Some((time, mut group)) = by_time.pop_first() {
             let time_left = time.saturating_sub(began.elapsed());
             if self.timeout(time_left, all_exited(&group)).await.is_none() {
                 group.retain(|cell| !cell.core().has_stopped());
