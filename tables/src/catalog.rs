@@ -80,6 +80,11 @@ impl<'a> Description<'a> {
     }
 }
 
+/// Whether durable actors use rows. Release 0.1.4 would ignore those, so it must not use such tables.
+pub(crate) fn has_durable_rows(rows: &Rows) -> bool {
+    rows.get(DURABLE_META, HAS_ROWS).is_some()
+}
+
 pub(crate) fn check_keys(stored: &str, wanted: &str) -> Result<(), TableError> {
     let wrong = || TableError::WrongKey { stored: stored.to_owned(), wanted: wanted.to_owned() };
     if stored == wanted { Ok(()) } else { Err(wrong()) }

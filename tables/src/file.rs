@@ -87,6 +87,8 @@ pub(crate) struct DueSave {
 #[derive(Debug)]
 struct Open {
     format: Format,
+    /// Whether checkpoints record [`layout::WITH_DURABLE_ROWS`].
+    has_durable_rows: bool,
     file: Kept,
     /// `None` before the first checkpoint, and after a transaction has failed.
     database: Option<Database>,
@@ -189,6 +191,14 @@ impl File {
         let open = self.open.try_lock_for(CLOSE_WAIT_MAX).and_then(|mut open| open.take());
         if let Some(Open { database: Some(database), .. }) = open {
             disk::close(database);
+        }
+    }
+
+    /// Makes the next save record that durable actors use rows. This waits for a checkpoint in the background.
+    fn raise_format(&self) {
+        if let Some(open) = self.open.lock().as_mut().filter(|open| !open.has_durable_rows) {
+            open.has_durable_rows = true;
+            self.backlog.lock().require_checkpoint();
         }
     }
 
@@ -303,6 +313,7 @@ impl Loaded {
         let contents = disk::read(&file, database::read)?;
         let mut open = Open {
             format,
+            has_durable_rows: contents.as_ref().is_some_and(|contents| contents.has_durable_rows),
             file,
             database: None,
             rows: Rows::default(),
@@ -311,7 +322,8 @@ impl Loaded {
             deletion: Deletion::Idle,
             reserve: Reserve::default(),
         };
-        let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed }) = contents
+        let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed, .. }) =
+            contents
         else {
             return Ok(Self { open, backlog: Backlog::read(logs, None)?, saved: None });
         };
@@ -348,7 +360,13 @@ impl Open {
     ) -> Result<Option<Rows>, Failure> {
         let Checkpoint { ref identity, wal_seed, ref changes, ref snapshot } = *checkpoint;
         let opened = self.database.take().map_or_else(|| disk::open(&self.file), Ok)?;
-        let about = About { format: self.format, node, identity, wal_seed };
+        let about = About {
+            format: self.format,
+            has_durable_rows: self.has_durable_rows,
+            node,
+            identity,
+            wal_seed,
+        };
         let snapshot = snapshot.as_ref();
         let (doubtful, has_room) = (self.doubtful_rows.as_ref(), self.reserve.missing_bytes == 0);
         let has = StoredRows { certain: &self.rows, doubtful, has_room };
@@ -424,7 +442,7 @@ pub(crate) fn create(
     file.write(0, &layout::prefix())?;
     let Layout { format, database: file, .. } = Layout::of(file)?;
     let wal_seed = Some(Seed::default().next(&identity)?);
-    let about = About { format, node, identity: &identity, wal_seed };
+    let about = About { format, has_durable_rows: false, node, identity: &identity, wal_seed };
     let database = disk::open(&file)?;
     let written = disk::caught(|| database::initialize(&database, about, &head, fill));
     disk::close(database);

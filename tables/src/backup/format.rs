@@ -18,7 +18,7 @@ use starlings_replication::proto::batch;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BackupSummary, Fault};
-use crate::catalog::{STATES, check_name};
+use crate::catalog::{STATES, check_name, has_durable_rows};
 use crate::proto::View;
 use crate::proto::row::Row;
 use crate::proto::tree::Cursor;
@@ -26,8 +26,8 @@ use crate::proto::wire::Group;
 
 const MAGIC: &[u8; 16] = b"starlings-backup";
 
-/// The format of a backup. A backup of a later one is refused.
-pub(super) const FORMAT: u32 = 1;
+/// The latest format. It has the bytes of format 1, and marks tables in which durable actors use rows, so that 0.1.4 refuses them.
+pub(super) const FORMAT: u32 = 2;
 
 /// The bytes that are written to the file, or sent to another node, at a time. 256 KiB: a gigabyte takes 4,096 round
 /// trips, and a link of 60 KB/s still delivers a chunk within the 5 s of a call.
@@ -72,7 +72,8 @@ impl Encoder {
     pub(super) fn new(view: &View, voters: Vec<String>) -> Self {
         let tables = view.rows.tables().map(|it| (it.name.to_string(), it.written)).collect();
         let header = Header { group: view.group, index: view.index, voters, tables };
-        let mut buffer = [&MAGIC[..], &FORMAT.to_le_bytes()].concat();
+        let format = if has_durable_rows(&view.rows) { FORMAT } else { 1 };
+        let mut buffer = [&MAGIC[..], &format.to_le_bytes()].concat();
         put_record(&mut buffer, &batch::encode(&header));
         let mut hasher = Box::new(Xxh3::new());
         hasher.update(&buffer);
@@ -137,7 +138,7 @@ impl<R: Read> Decoder<R> {
         let mut input = Input { reader, hasher: Box::new(Xxh3::new()), bytes: 0, record: vec![] };
         input.note(MAGIC);
         match u32::from_le_bytes(input.array()?) {
-            FORMAT => {}
+            1..=FORMAT => {}
             0 => return Err(Fault::Damaged("its format number is 0")),
             later => return Err(Fault::LaterFormat(later)),
         }

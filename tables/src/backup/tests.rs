@@ -102,7 +102,7 @@ async fn verification_names_the_cause() {
         (Vec::new(), "is empty"),
         (b"notes".to_vec(), "not a Starlings backup"),
         (small()[..40].to_vec(), "truncated"),
-        (changed(16, 2), "has format 2"),
+        (changed(16, 3), "has format 3"),
         (changed(23, 255), "too long"),
         (changed(small().len() - 21, 8), "checksum"),
     ] {
@@ -184,8 +184,8 @@ async fn a_backup_of_another_family_is_not_replaced() {
     let path = folder.path().join("backup");
     let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
     let mut later_format = small();
-    later_format[16] = 2;
-    for (earlier, cause) in [(small(), "use a new path"), (later_format, "has format 2")] {
+    later_format[16] = 3;
+    for (earlier, cause) in [(small(), "use a new path"), (later_format, "has format 3")] {
         fs::write(&path, &earlier).unwrap();
         assert_refused(tables.backup(&path).await, "Backup", cause);
         let fetched = tables.backup_from(tables.node().name(), &path).await;

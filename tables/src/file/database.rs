@@ -18,10 +18,11 @@ use starlings_replication::disk::{Failure, Refusal};
 use starlings_runtime::NodeId;
 use starlings_runtime::ordered::OrdMap;
 
-use super::layout::{self, Format};
+use super::layout::{self, Format, WITH_DURABLE_ROWS};
 use super::removals::Removals;
 use super::wal::{Changes, Seed};
 use super::{Insert, discarded, space};
+use crate::catalog::{DURABLE_META, HAS_ROWS};
 use crate::proto::Identity;
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
@@ -40,6 +41,7 @@ const WAL_SEED: &str = "wal_seed";
 
 /// What the database holds, without the saves in the write-ahead log.
 pub(super) struct Contents {
+    pub(super) has_durable_rows: bool,
     pub(super) node: String,
     pub(super) identity: Identity,
     pub(super) snapshot: Snapshot,
@@ -51,6 +53,7 @@ pub(super) struct Contents {
 #[derive(Clone, Copy)]
 pub(super) struct About<'a> {
     pub(super) format: Format,
+    pub(super) has_durable_rows: bool,
     pub(super) node: &'a NodeId,
     pub(super) identity: &'a Identity,
     pub(super) wal_seed: Option<Seed>,
@@ -79,12 +82,20 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
         Ok(about.get(key)?.ok_or_else(foreign)?.value().to_vec())
     };
     let node = String::from_utf8(field("node")?)?;
-    let wal_seed = match layout::format_of(u32::from_le_bytes(field("format")?[..].try_into()?))? {
-        Format::DatabaseOnly => None,
-        Format::WithLog | Format::WithTwoLogs => {
-            Some(Seed(u64::from_le_bytes(field(WAL_SEED)?[..].try_into()?)))
-        }
+
+    let format = u32::from_le_bytes(field("format")?[..].try_into()?);
+    let has_durable_rows = format == WITH_DURABLE_ROWS;
+    let has_log = if has_durable_rows {
+        about.get(WAL_SEED)?.is_some()
+    } else {
+        layout::format_of(format)? != Format::DatabaseOnly
     };
+    let wal_seed = if has_log {
+        Some(Seed(u64::from_le_bytes(field(WAL_SEED)?[..].try_into()?)))
+    } else {
+        None
+    };
+
     let identity = decode(&field("identity")?)?;
     let mut snapshot = Snapshot::of(decode(&field("head")?)?);
     for row in reading.open_table(ROWS)?.iter()? {
@@ -97,7 +108,7 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
         let (index, entry) = entry?;
         entries.insert(index.value(), decode(entry.value())?);
     }
-    Ok(Some(Contents { node, identity, snapshot, entries, wal_seed }))
+    Ok(Some(Contents { has_durable_rows, node, identity, snapshot, entries, wal_seed }))
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
@@ -146,6 +157,9 @@ pub(super) fn initialize(
     write_head(&writing, head)?;
     let mut stored = writing.open_table(ROWS)?;
     fill(&mut |table, row| Ok(stored.insert((table, row.key()), row.bytes()).map(drop)?))?;
+    if stored.get((DURABLE_META, HAS_ROWS))?.is_some() {
+        writing.open_table(ABOUT)?.insert("format", &WITH_DURABLE_ROWS.to_le_bytes()[..])?;
+    }
     drop(stored);
     Ok(writing.commit()?)
 }
@@ -153,7 +167,8 @@ pub(super) fn initialize(
 fn begin(database: &Database, about: About<'_>) -> Result<WriteTransaction, Failure> {
     let writing = space::begin(database)?;
     let mut table = writing.open_table(ABOUT)?;
-    table.insert("format", &(about.format as u32).to_le_bytes()[..])?;
+    let format = if about.has_durable_rows { WITH_DURABLE_ROWS } else { about.format as u32 };
+    table.insert("format", &format.to_le_bytes()[..])?;
     table.insert("node", about.node.as_str().as_bytes())?;
     table.insert("identity", &postcard::to_allocvec(about.identity)?[..])?;
     if let Some(Seed(seed)) = about.wal_seed {

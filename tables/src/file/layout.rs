@@ -7,7 +7,7 @@
 //! ```
 //!
 //! All parts are in one file, so that nobody can copy, move or mount one of them without the others. A new file has format 3,
-//! and a file keeps its format.
+//! and a file keeps its layout. Only the database records [format 4](WITH_DURABLE_ROWS).
 
 use redb::StorageBackend as _;
 use starlings_replication::disk::{Kept, Refusal};
@@ -21,6 +21,9 @@ const HEADER_BYTES: usize = 4096;
 /// The size of a write-ahead log. A snapshot, which empties the log, is due after 1 MiB of Raft entries.
 /// When fuzzing, it is so small that a few saves fill it.
 pub(super) const WAL_BYTES: usize = if cfg!(starlings_fuzz) { 512 } else { 2 << 20 };
+
+/// The format of a file of any layout once its durable actors use rows, so that release 0.1.4 refuses it.
+pub(super) const WITH_DURABLE_ROWS: u32 = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
@@ -65,8 +68,9 @@ pub(super) fn format_of(number: u32) -> Result<Format, Refusal> {
         1 => Ok(Format::DatabaseOnly),
         2 => Ok(Format::WithLog),
         3 => Ok(Format::WithTwoLogs),
+        WITH_DURABLE_ROWS => Err(Refusal::Damaged("the header has an unknown layout".into())),
         _ => Err(Refusal::Unfit(
-            format!("the file has format {number}, but this build reads only formats up to 3: use a newer release").into(),
+            format!("the file has format {number}, but this build reads only formats up to 4: use a newer release").into(),
         )),
     }
 }

@@ -271,6 +271,6 @@ async fn a_file_of_a_later_format_or_without_its_log_is_refused() {
     let mut image = Fixture::new().await.image();
     let database = &image[layout::prefix().len()..];
     assert!(read_image(database).unwrap_err().contains("the write-ahead log is missing"));
-    image[16] = 4;
-    assert!(read_image(&image).unwrap_err().contains("the file has format 4"));
+    image[16] = 5;
+    assert!(read_image(&image).unwrap_err().contains("the file has format 5"));
 }

@@ -8,7 +8,7 @@ use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeInstance;
 
 use super::{Outbox, State};
-use crate::catalog::{DURABLE_META, HAS_ROWS};
+use crate::catalog::has_durable_rows;
 use crate::proto::log::Outgoing;
 use crate::proto::persistence::Incoming;
 use crate::proto::replica::Replica;
@@ -98,9 +98,7 @@ impl State {
     /// A node of 0.1.4 would ignore the rows of durable actors, and so run their calls and messages twice.
     fn fences(&self, peer: &Hello) -> bool {
         peer.op_max < ROWS_OP
-            && self.raft.as_ref().is_some_and(|raft| {
-                raft.replica.store().rows().get(DURABLE_META, HAS_ROWS).is_some()
-            })
+            && self.raft.as_ref().is_some_and(|raft| has_durable_rows(raft.replica.store().rows()))
     }
 
     pub(super) fn note_sender(&mut self, now: Duration, from: MemberId) {
