@@ -11,7 +11,7 @@ use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{node_with, node_with_jobs, serve_reminders, serve_tallies, stored, tally};
-use crate::durable_actors::{begin_payment, complete_payment};
+use crate::durable_actors::{begin_payment, complete_payment, complete_payment_on};
 use crate::servers::{PostgresServer, Process};
 
 /// The rows of `schema-1.sql` are from a node with the count 7 for the key `a\0b`, a reminder that adds 5 to it, and a paused queue
@@ -111,4 +111,20 @@ async fn a_redis_of_format_2_opens() -> Fallible {
         return Ok(());
     };
     complete_payment(Redis::new(&format!("redis://{}", server.address))?.accept_lost_writes()).await
+}
+
+/// `format-4.tables` and `format-2.backup` have what `begin_payment_in_tables` has stored. The file is as a kill left it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tables_file_of_format_4_and_a_backup_of_format_2_open() -> Fallible {
+    let folder = tempfile::tempdir()?;
+    let path = |name| folder.path().join(name);
+    let config = |name| TablesConfig::voters(["a@test"]).stored_in(path(name));
+    std::fs::write(path("recorded"), include_bytes!("format-4.tables"))?;
+    std::fs::write(path("backup"), include_bytes!("format-2.backup"))?;
+    config("restored").restore("a@test", path("backup")).await?;
+
+    for name in ["recorded", "restored"] {
+        complete_payment_on(Node::builder("a@test").tables(config(name)).start().await?).await?;
+    }
+    Ok(())
 }

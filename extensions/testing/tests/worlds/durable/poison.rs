@@ -126,3 +126,52 @@ fn a_stored_message_outlives_a_new_argument_and_waits_if_its_method_is_gone() {
         Ok(())
     });
 }
+
+/// Method: there are more senders than one read of an inbox returns.
+#[test]
+#[ignore = "second tier"]
+fn poison_messages_of_many_senders_are_all_listed_and_delay_no_other_sender() {
+    let count = if cfg!(starlings_long) { 10_000 } else { 600 };
+    on_each(&[Store::Database], bank, async |world, node| {
+        // Each of these messages fails, because `Changed` lacks its method.
+        let changed = Keyed::<Changed>::default().into_child("late");
+        Supervisor::one_for_one().child(changed).start(&node).await?;
+        let send = |key| account(&node, key).transfer(late(&node), 1).timeout(secs(60));
+        let calls: Vec<_> = (0..count).map(|key| world.spawn(send(key).into_future())).collect();
+        for call in calls {
+            call.await??;
+        }
+
+        account(&node, "last").tell(late(&node), 1, 1).await?;
+        sleep(secs(6)).await;
+        let states = node.tables().keyed_states::<Changed>("late");
+        assert_eq!(states.get("k").await?.unwrap().notes, [101]);
+        let failing =
+            node.tables().waiting_messages(2 * count, |message| message.attempts > 0).await?;
+        assert_eq!(failing.len(), count);
+
+        states.remove("k").await?;
+        node.shutdown().await;
+        let [node] = start_with(world, ["a"], Store::Database, Vec::new).await?;
+        start_late(&node).await?;
+        sleep(secs(60)).await;
+        assert_eq!(late(&node).balance().await?, i64::try_from(count)?);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_receiver_that_is_gone_for_a_day_gets_each_message_once() {
+    on_each(&[Store::File, Store::Database], bank, async |world, node| {
+        account(&node, "k").tell(late(&node), 0, 3).await?;
+        world.crash(&node);
+        sleep(secs(86_400)).await;
+
+        let node = world.restart(&node).await?;
+        let [message] = &*node.tables().waiting_messages(10, |_| true).await? else { panic!() };
+        assert!(message.age >= secs(86_400) && message.waiting == 3);
+        start_late(&node).await?;
+        assert_eq!(late(&node).notes().await?, [0, 1, 2]);
+        Ok(())
+    });
+}
