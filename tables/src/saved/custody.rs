@@ -32,7 +32,7 @@ use crate::proto::{HEARTBEAT, NoQuorumCause, WAIT_MAX};
 use crate::service::Tables;
 use crate::store::StateKey;
 pub use asking::child;
-pub(super) use asking::{Release, releases_of_peers};
+pub(super) use asking::{DurableHost, Release, releases_of_peers};
 use sides::{Presence, Side, SideVerdict, Sight};
 use stores::{Role, StoreVerdict, Stores};
 

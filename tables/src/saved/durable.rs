@@ -60,7 +60,8 @@
 //!
 //! # Limits
 //!
-//! One handler may send 2 MiB, or about 15,000 small messages. Once about 64 MiB wait for one receiver, calls that send to it are
+//! The state and the sends of one handler may have 3 MiB together, which is about 25,000 small messages.
+//! Once about 64 MiB wait for one receiver, calls that send to it are
 //! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of request IDs and replies, which is
 //! over a million small ones; only hosts with a replica enforce that.
 //!
@@ -227,7 +228,8 @@ pub trait DurableCx<A> {
     /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
     /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its request
-    /// IDs stay with their replies until they expire. A later message starts it again.
+    /// IDs stay with their replies until they expire. A later message starts it again. If its node crashes before it exits, a record
+    /// with only its key stays until its next instance exits.
     ///
     /// # Panics
     /// In `init`.

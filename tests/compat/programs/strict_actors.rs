@@ -5,6 +5,8 @@ use starlings::prelude::*;
 use starlings::store::DurableFormat;
 use starlings::tables::durable::Durable;
 
+const _: [DurableError; 2] = [DurableError::RequestIdsFull, DurableError::BacklogFull];
+
 #[derive(Default, Serialize, Deserialize)]
 struct Wallet(u64);
 

@@ -23,10 +23,9 @@ pub enum DurableError {
     /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
-    /// A [limit](super#limits) on request IDs or on waiting messages is reached. Nothing has changed. The actor's node reports
-    /// `RequestIdsFull` or `BacklogFull`.
+    /// In a store of 0.1.4, the actor remembers 4,096 request IDs or 256 KiB of replies, or its outbox is full. Nothing has changed.
     #[error(
-        "the tables have reached their limit of 256 MiB of request IDs, or a receiver its backlog limit of 64 MiB (in a store of 0.1.4, the actor has 4,096 IDs or a full outbox): retry later, or lower `idempotency_secs`"
+        "the actor has no room for another request ID, or its outbox is full: retry later, or lower `idempotency_secs`"
     )]
     Full,
     /// The actor remembers this request ID from a call with another method or other arguments. That call has committed, and this one
@@ -41,6 +40,16 @@ pub enum DurableError {
     /// The store cannot be read or written.
     #[error(transparent)]
     Store(#[from] TableError),
+    /// The tables have reached their [limit](super#limits) on request IDs and replies. Nothing has changed.
+    #[error(
+        "the tables have reached their limit of 256 MiB of request IDs and replies: retry later, lower `idempotency_secs`, or use a database"
+    )]
+    RequestIdsFull,
+    /// The handler sends to a receiver whose backlog is at its [limit](super#limits). Nothing has changed.
+    #[error(
+        "the call sends to an actor whose backlog has reached its limit of 64 MiB: retry later, and see `durable list` in the shell"
+    )]
+    BacklogFull,
 }
 
 impl DurableError {
@@ -55,7 +64,11 @@ impl DurableError {
             )
             | Self::RequestIdReused
             | Self::Failed(_) => false,
-            Self::Call(_) | Self::Full | Self::Store(_) => true,
+            Self::Call(_)
+            | Self::Full
+            | Self::RequestIdsFull
+            | Self::BacklogFull
+            | Self::Store(_) => true,
         }
     }
 }
@@ -69,12 +82,11 @@ pub trait Idempotent<R> {
     /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes only while a host of
     /// the actor reaches the store, whatever the wall clocks do.
     ///
-    ///
     /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`
     /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.
     ///
     /// # Errors
-    /// `Call`, `Full`, `RequestIdReused` or `Failed`.
+    /// Any [`DurableError`] except `Store`.
     #[doc(alias("request id", "deduplication", "exactly once"))]
     fn idempotency_key(self, request_id: &str) -> BoxFuture<'static, Result<R, DurableError>>;
 }
@@ -101,6 +113,8 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
                 }
                 Response::RequestIdReused => Err(DurableError::RequestIdReused),
                 Response::Refused(why) => Err(DurableError::Failed(why)),
+                Response::RequestIdsFull => Err(DurableError::RequestIdsFull),
+                Response::BacklogFull => Err(DurableError::BacklogFull),
                 Response::Full
                 | Response::Done
                 | Response::NotBegun

@@ -47,22 +47,14 @@ impl Tables {
     /// the rest of its records in the background. Nodes of 0.1.4 that return cannot use the store.
     ///
     /// # Errors
-    /// `Failed` if a connected node runs 0.1.4 or does not answer, or if this node shares its tables with none of them.
+    /// `Failed` if a connected node runs 0.1.4, does not answer, or hosts durable actors while this node has tables of its own.
     /// After `Store`, the store may have been switched, so call this again.
     /// A [`Store`](crate::store::Store) that has no rows always fails in that way.
     #[doc(alias("migrate", "upgrade"))]
     pub async fn switch_durable_format(&self) -> Result<u64, DurableError> {
         if self.durable_format().await? != DurableFormat::Rows {
-            if self.has_peers_with_other_tables() {
-                let why = "the store was not switched, because the connected nodes must share it: give them a list of voters or a database";
-                return Err(DurableError::Failed(why.to_owned()));
-            }
             for (peer, release) in releases_of_peers(self.node()).await {
-                let why = match release {
-                    Release::WithRows => continue,
-                    Release::Earlier => "runs Starlings 0.1.4: upgrade or stop that node",
-                    Release::Unknown => "has not answered: try again",
-                };
+                let Some(why) = self.obstacle_to_rows(release) else { continue };
                 return Err(DurableError::Failed(format!(
                     "the store was not switched, because {peer} {why}"
                 )));
@@ -93,12 +85,10 @@ impl Tables {
                 timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
             if self.read_format().await? == DurableFormat::Undecided {
                 let peers = releases_of_peers(self.node()).await;
-                if peers.values().any(|release| *release == Release::Unknown) {
-                    return Err(self.store_trouble());
-                }
-
-                let is_mixed = self.has_peers_with_other_tables()
-                    || peers.values().any(|release| *release == Release::Earlier);
+                // A peer that does not answer counts as one that is not connected.
+                let is_mixed = peers.values().any(|release| {
+                    *release != Release::Unknown && self.obstacle_to_rows(*release).is_some()
+                });
                 self.raise_format(if is_mixed {
                     DurableFormat::Embedded
                 } else {
@@ -149,11 +139,16 @@ impl Tables {
         self.read_format().await.map(drop)
     }
 
-    /// A row does not reach a receiver that has another store.
-    fn has_peers_with_other_tables(&self) -> bool {
-        self.database().is_none()
-            && self.are_private_in_a_cluster()
-            && !self.node().nodes().is_empty()
+    /// Returns why a peer keeps this store from using rows. A row does not reach a receiver that has another store.
+    fn obstacle_to_rows(&self, peer: Release) -> Option<&'static str> {
+        let is_private = self.database().is_none() && self.are_private_in_a_cluster();
+        match peer {
+            Release::WithRows { is_host } => (is_host && is_private).then_some(
+                "hosts durable actors in another store: give all hosts a list of voters or a database",
+            ),
+            Release::Earlier => Some("runs Starlings 0.1.4: upgrade or stop that node"),
+            Release::Unknown => Some("has not answered: try again"),
+        }
     }
 
     fn known_format(&self) -> Arc<Known> {

@@ -15,6 +15,7 @@ use super::record::split;
 use super::waking::Receiver;
 use super::wire::{Request, encode};
 use crate::error::TableError;
+use crate::saved::custody::DurableHost;
 use crate::saved::fields::Loaded;
 use crate::saved::instance::Instance;
 use crate::saved::write_queue::WritePermit;
@@ -75,6 +76,7 @@ impl Instance {
         retention: Duration,
     ) -> Result<(), TableError> {
         let node = self.tables.node();
+        node.extension(|| DurableHost);
         if self.tables.must_use_rows().await? {
             if let Some(old) = old {
                 self.convert(old, retention).await?;

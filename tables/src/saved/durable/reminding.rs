@@ -130,6 +130,8 @@ impl Reminding {
                 Response::NoTicket => {}
                 Response::Refused(why) => return Err(CallError::BadMessage(why).into()),
                 Response::Full
+                | Response::RequestIdsFull
+                | Response::BacklogFull
                 | Response::Done
                 | Response::Applied { .. }
                 | Response::Stale { .. }

@@ -114,7 +114,9 @@ impl Instance {
         let added = self.state.lock().book().requests.added.get(&call.request_id).cloned();
         match added.or_else(|| decode(stored?)) {
             Some(row) if row.digest == digest(&call.message) => Some(Response::Reply(row.reply)),
-            None if stored.is_none() => self.lacks_room_for_ids(actor).then_some(Response::Full),
+            None if stored.is_none() => {
+                self.lacks_room_for_ids(actor).then_some(Response::RequestIdsFull)
+            }
             Some(_) | None => Some(Response::RequestIdReused),
         }
     }

@@ -6,7 +6,7 @@ use starlings_runtime::CallError;
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Gate as _, Problem};
 
-use super::book::{InRows, Receipt};
+use super::book::{CHANGES_BYTES_MAX, InRows, Receipt};
 use super::ledger::{Address, Answer};
 use super::stored::{Channel, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, take};
 use super::turn::{Update, call_error};
@@ -14,10 +14,11 @@ use super::waking::wake;
 use super::wire::Message;
 use crate::saved::instance::Instance;
 use crate::saved::rows::row_key;
-use crate::transaction::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Most bytes of the rows and jobs of one handler. With the state and the earlier handlers of a write, they fit into a transaction.
-const TURN_BYTES_MAX: usize = 2 << 20;
+/// Most bytes of the state, rows and jobs of one handler. The rest of a transaction is for the earlier handlers of its write, and
+/// for the keys of the record and the end of a reminder.
+const TURN_BYTES_MAX: usize = TRANSACTION_BYTES_MAX - 2 * CHANGES_BYTES_MAX;
 
 impl Instance {
     pub(super) fn check_backlogs(
@@ -80,7 +81,11 @@ impl Instance {
             }
         }
         update.changes_bytes += rows.iter().map(change_bytes).sum::<usize>();
-        check_size(update.changes_bytes, TURN_BYTES_MAX)?;
+        let state_bytes = match &update.encoded {
+            Some((bytes, _)) => bytes.len(),
+            None => self.state.lock().book().current().0.len(),
+        };
+        check_size(state_bytes + update.changes_bytes, TURN_BYTES_MAX)?;
 
         let added = self.add_to_commit(|state| {
             state.add_turn(update);

@@ -149,6 +149,9 @@ pub(super) fn apply<A: Durable>(
     });
     match end_turn(turn, actor, cx, true, receipt).and(reply) {
         Ok(reply) => Ok(reply),
+        Err(CallError::Overloaded) if instance_of(cx).in_rows().is_some() => {
+            Err(Response::BacklogFull)
+        }
         Err(CallError::Overloaded) => Err(Response::Full),
         Err(CallError::BadMessage(why)) => Err(refused(&why)),
         Err(error) => Err(refused(&error)),

@@ -21,6 +21,7 @@ use super::wire::Request;
 use super::{Durable, embedded};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
+use crate::saved::custody::DurableHost;
 use crate::saved::instance::Instance;
 use crate::service::Tables;
 use crate::store::{RowPage, RowRange, StateKey};
@@ -66,6 +67,7 @@ async fn drive_host(
     receiver: Receiver,
     retention: Duration,
 ) {
+    node.extension(|| DurableHost);
     let tables = Tables::of(&node);
     tokio::join!(biased;
         sweep_kind(&tables, kind, holds, receiver),

@@ -76,7 +76,7 @@ pub(super) enum Response {
     Stale {
         floor: u64,
     },
-    /// A limit is reached at present.
+    /// A limit of the ledger is reached at present.
     Full,
     /// Nothing was done, for this reason.
     Refused(String),
@@ -88,6 +88,8 @@ pub(super) enum Response {
     NoTicket,
     /// The instance is exiting, and has not run the call.
     NotBegun,
+    RequestIdsFull,
+    BacklogFull,
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

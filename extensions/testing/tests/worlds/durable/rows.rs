@@ -135,6 +135,8 @@ fn a_full_inbox_refuses_only_the_calls_that_send_to_it() {
             sent += 1;
         }
         assert!((67..75).contains(&sent) && problems(&node, "BacklogFull") == 1, "{sent}");
+        let refused = invoice(&node).mail(late(&node)).idempotency_key("1").await;
+        assert!(matches!(refused, Err(DurableError::BacklogFull)), "{refused:?}");
         invoice(&node).mail(treasury(&node)).await?;
 
         start_late(&node).await?;
@@ -158,7 +160,7 @@ fn the_tables_refuse_new_request_ids_at_their_limit_until_some_expire() {
             close(id).await?;
         }
 
-        assert!(close(269).await.is_err_and(|error| error.to_string().contains("256 MiB")));
+        assert!(matches!(close(269).await, Err(DurableError::RequestIdsFull)));
         close(0).await?;
         sleep(secs(60)).await;
         close(269).await?;
@@ -258,6 +260,16 @@ fn calls_with_and_without_request_ids_keep_their_order() {
         );
         first.and(second)?;
         assert_eq!(balance?, OPENING_BALANCE + 7);
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "second tier"]
+fn one_handler_sends_25_000_small_messages() {
+    on_each(&[Store::File], bank, async |_, node| {
+        account(&node, "k").tell(late(&node), 0, 25_000).await?;
+        assert_eq!(node.tables().waiting_messages(1, |_| true).await?[0].waiting, 25_000);
         Ok(())
     });
 }

@@ -54,7 +54,7 @@ impl Busy {
             Ending::CallByPid => _ = cx.task(cx.pid().count().into_future()),
             Ending::BadAddress => cx.send(&account(&node, "")).deposit(1),
             Ending::HugeState => self.ballast = "x".repeat(1 << 20),
-            Ending::HugeMessages => (0..5).for_each(|_| cx.send(&to).relay("x".repeat(500_000), 0)),
+            Ending::HugeMessages => (0..7).for_each(|_| cx.send(&to).relay("x".repeat(500_000), 0)),
             Ending::Save => drop(cx.save(&0)),
         }
         Ok(())

@@ -56,6 +56,8 @@ impl Instance {
                 Ok(Response::Refused(why)) => (why, true),
                 Ok(
                     Response::Full
+                    | Response::RequestIdsFull
+                    | Response::BacklogFull
                     | Response::Reply(_)
                     | Response::RequestIdReused
                     | Response::NotBegun
