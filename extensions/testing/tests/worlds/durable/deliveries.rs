@@ -135,7 +135,7 @@ fn the_reply_to_a_reminder_need_not_be_serializable() {
 #[test]
 fn a_cancellation_stops_a_delivery_that_has_not_reached_its_actor() {
     let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| async move {
-        meter.cancel();
+        meter.cancel().unwrap();
         sleep(secs(3)).await;
         Ok(meter.add(1).idempotency_key("first").await)
     });

@@ -91,7 +91,7 @@ fn an_older_build_keeps_the_fields_that_it_has_neither_cleared_nor_removed() {
 
             let old = Keyed::<Old>::default().shards(1).into_child("w");
             let wallets = deploy(&world, store, has_names, old.clone()).await?.keyed::<Old>("w");
-            wallets.get("kept").fail();
+            wallets.get("kept").fail()?;
             wallets.get("kept").set_card(true).await?;
             wallets.get("emptied").set_card(false).await?;
             wallets.get("emptied").set_card(true).await?;

@@ -6,7 +6,7 @@ use starlings_fixtures::{ms, secs, seeds};
 use tokio::time::sleep;
 
 use super::host;
-use super::part::{Ledger, Part, PartMethods as _};
+use super::part::{Ledger, Part};
 
 struct Album;
 

@@ -61,7 +61,7 @@ impl Owner {
     }
 
     #[call]
-    async fn hire(&self, node: starlings::NodeId, steps: u32, cx: &mut Cx<Self>) -> Pid<Worker> {
+    async fn hire(&self, node: NodeId, steps: u32, cx: &mut Cx<Self>) -> Pid<Worker> {
         let child = cx.start_child(spec_on::<Worker>(Placement::FirstOf(vec![node]), ())).await;
         let worker = cx.node().pid::<Worker>(&child.unwrap());
         for _ in 0..steps {
