@@ -36,7 +36,7 @@ impl Stage {
     }
 
     #[cast]
-    async fn bounce(&self, other: Pid<Stage>, left: u32, cx: &mut Cx<Self>) {
+    async fn bounce(&self, other: Pid<Self>, left: u32, cx: &mut Cx<Self>) {
         sleep(ms(100)).await;
         self.tally.hops.fetch_add(1, SeqCst);
         if left > 1 {
@@ -45,7 +45,7 @@ impl Stage {
     }
 
     #[call]
-    async fn own(&self, cx: &mut Cx<Self>) -> Pid<Stage> {
+    async fn own(&self, cx: &mut Cx<Self>) -> Pid<Self> {
         let child = cx.child::<Self>(Arc::clone(&self.tally), |child| child).await;
         child.unwrap().pid().await.unwrap()
     }
@@ -70,7 +70,7 @@ impl Stage {
     }
 
     #[cast]
-    fn tick_for(&self, other: Pid<Stage>, cx: &mut Cx<Self>) {
+    fn tick_for(&self, other: Pid<Self>, cx: &mut Cx<Self>) {
         cx.send_every(ms(10), move || Tick(other.clone()));
     }
 

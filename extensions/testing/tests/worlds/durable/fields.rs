@@ -62,7 +62,7 @@ struct NewCard {
 #[actor(name = "test.wallet", durable = true)]
 impl New {
     #[call]
-    fn replace(&mut self, state: New) -> New {
+    fn replace(&mut self, state: Self) -> Self {
         std::mem::replace(self, state)
     }
 

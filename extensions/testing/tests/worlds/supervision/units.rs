@@ -27,7 +27,7 @@ impl Worker {
     }
 
     #[cast]
-    async fn step(&self, mut route: Vec<Pid<Worker>>) {
+    async fn step(&self, mut route: Vec<Pid<Self>>) {
         sleep(ms(100)).await;
         self.0.steps.fetch_add(1, SeqCst);
         if let Some(next) = route.pop() {
@@ -36,7 +36,7 @@ impl Worker {
     }
 
     #[cast]
-    fn repeat(&self, route: Vec<Pid<Worker>>, cx: &mut Cx<Self>) {
+    fn repeat(&self, route: Vec<Pid<Self>>, cx: &mut Cx<Self>) {
         cx.send_every(ms(100), move || Tick(route.clone()));
     }
 
