@@ -71,7 +71,6 @@ impl Node {
         let time = self.time_of_unit(supervisor);
         let list = || Some(self.workers_below(supervisor));
         let quiet = self.until_unit_quiet(supervisor, Scope::Children, &list, expects_start);
-        // Without any time, the children's mailboxes may hold only what the owner's `terminate` has just sent.
         let outcome = if time.is_zero() {
             Drained::OutOfTime
         } else if self.timeout(time, quiet).await.is_some() {
@@ -138,9 +137,12 @@ impl Node {
             Some(Shutdown::Infinity) => Duration::MAX,
             Some(Shutdown::Brutal) | None => Duration::ZERO,
         });
-        times
-            .fold(longest_shutdown_time(self, supervisor), Duration::max)
-            .min(self.work_time_left())
+        let longest = times.fold(longest_shutdown_time(self, supervisor), Duration::max);
+
+        // In the reserve, a unit still gets a moment for what its owner's `terminate` has sent. Backlogs are then dropped together,
+        // or they would use up the time for `terminate` one after another.
+        let moment = self.time_to_kill().unwrap_or_default() / 8;
+        longest.min(self.work_time_left().max(moment))
     }
 
     fn workers_below(&self, supervisor: &Core) -> Members {

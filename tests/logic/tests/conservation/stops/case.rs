@@ -144,7 +144,14 @@ impl Case {
 
     /// How long a stage works on an item. Finite work takes about 25 times as long.
     pub(super) fn step_time(self) -> Duration {
-        if self.clock == Clock::Virtual { ms(100) } else { ms(4) }
+        if self.clock == Clock::Real {
+            ms(4)
+        } else if self.load == Load::Hurried && self.stop.is_of_node() {
+            // A stop interrupts no handler, so one of each stage must fit into the reserve.
+            ms(50)
+        } else {
+            ms(100)
+        }
     }
 
     /// The `shutdown` time of each stage.
