@@ -11,6 +11,7 @@ use super::child::{ChildSpec, spec};
 use super::{StartChildError, Supervisor, is_supervisor, longest_shutdown_time, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
+use crate::bond::signal::Signal;
 use crate::life::activity::Activity;
 use crate::life::draining::SKIP_PENDING_REPLIES;
 use crate::life::unit::Drained;
@@ -121,7 +122,12 @@ impl Supervisor {
 /// `terminate`. The supervisor kills the child when all of that time has passed.
 ///
 /// After the drain of its unit, that mailbox holds only late messages, such as those from the `terminate` of a sibling.
-pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration) {
+pub(super) async fn drain_child(
+    node: Node,
+    pid: AnyPid,
+    shutdown_time: Duration,
+    unit: Option<Drained>,
+) {
     if let Some(cell) = node.cell_of(&pid) {
         if is_supervisor(cell.core()) {
             let _ = send_event(&pid, DrainChildren);
@@ -135,6 +141,9 @@ pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration
             }
             None => {}
         }
+    } else if unit == Some(Drained::CutOff) && pid.home().reports_starts() {
+        // A remote member has had the unit's time too, but its node does not know that this has run out.
+        node.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
     }
 
     let drained = node.drain(&pid, shutdown_time);

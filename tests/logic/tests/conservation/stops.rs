@@ -17,6 +17,7 @@ use starlings_testing::World;
 
 use self::case::{Case, Load, Stop};
 use self::stage::{Shared, Wiring};
+use crate::addresses::Address;
 use crate::case::{Clock, Nodes};
 use crate::start_over_tcp;
 
@@ -68,6 +69,15 @@ fn work_is_conserved_when_a_node_drains() {
 #[test]
 fn work_is_conserved_when_a_service_stops() {
     simulate(Stop::Service);
+}
+
+#[test]
+fn the_endless_streams_of_remote_children_share_the_time_of_their_unit() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let case =
+            Case::new(Stop::Owner, Address::PlacedChild, Load::EndlessStreams, Clock::Virtual, 17);
+        Ok(run_in_world(&world, case).await?)
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
