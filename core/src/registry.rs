@@ -114,7 +114,7 @@ impl RegistryPort for NodeRegistry {
     ) -> Option<Arc<dyn Locator>> {
         let _ = actor;
         match namespace {
-            Namespace::Scope(scope) => Some(Names::in_scope(node, scope).locator()),
+            Namespace::Scope(scope) => Some(Names::locator_of(node, scope)),
             #[cfg(feature = "keyed")]
             Namespace::Kind(kind) => Some(starlings_keyed::locator(node, kind, actor)),
             #[cfg(not(feature = "keyed"))]

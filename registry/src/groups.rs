@@ -8,6 +8,7 @@
 //! ```
 
 mod fanout;
+mod locator;
 mod pick;
 
 use std::fmt;
@@ -20,6 +21,7 @@ use starlings_runtime::service::{Broadcast, Problem};
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
 };
+use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 
 use crate::key::{Key, KeyError, Metadata};
@@ -27,11 +29,12 @@ use crate::proto::groups::{
     Change, Event, Group, GroupError, Members, MonitorId, Outbox, Snapshot, State, TooManyMonitors,
 };
 pub use fanout::fanout;
+pub(crate) use locator::group_locator;
 pub use pick::{CLOSING_SCOPE, Pick};
 
 /// Process groups: named sets of actors on any nodes. `node.groups()` returns this handle, which is cheap to clone.
 ///
-/// Use a group as a worker pool with [`pick_as`](Self::pick_as), as a pub/sub topic with [`cast_all`](Self::cast_all), or
+/// Use a group as a worker pool with [`get`](Self::get), as a pub/sub topic with [`cast_all`](Self::cast_all), or
 /// to track presence with [`monitor`](Self::monitor). An actor [joins](Self::join) on its own node, and leaves when it exits.
 ///
 /// Lookups read this node's replica, and never wait for the network. The replica is eventually consistent: a join on
@@ -100,6 +103,8 @@ struct GroupsEffects {
     table: DashMap<Key, Arc<Group>, foldhash::fast::RandomState>,
     /// The groups of [`CLOSING_SCOPE`], from the first pick on.
     closing: OnceLock<Groups>,
+    /// Wakes the senders that wait for a member.
+    changes: Notify,
 }
 
 impl Scoped<State> for GroupsEffects {
@@ -109,12 +114,21 @@ impl Scoped<State> for GroupsEffects {
     fn create(scope: &str, me: AnyPid) -> (State, Self) {
         (
             State::new(me),
-            Self { scope: scope.to_owned(), table: DashMap::default(), closing: OnceLock::new() },
+            Self {
+                scope: scope.to_owned(),
+                table: DashMap::default(),
+                closing: OnceLock::new(),
+                changes: Notify::new(),
+            },
         )
     }
 }
 
 impl Effects<State> for GroupsEffects {
+    fn on_handled(&self, _: &Node, _: &mut State) {
+        self.changes.notify_waiters();
+    }
+
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
             Event::Opened(group, members) => {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use starlings_runtime::service::{Address, Location, Locator, Namespace, Need};
-use starlings_runtime::{Actor, BoxFuture, DeadLetterReason, RefError};
+use starlings_runtime::{Actor, BoxFuture, DeadLetterReason, Node, RefError};
 
 use super::standby::is_supervised;
 use super::{Names, candidates};
 use crate::DEFAULT_SCOPE;
+use crate::groups::group_locator;
 use crate::key::Key;
 
 #[derive(Debug)]
@@ -21,10 +22,14 @@ pub(super) fn route_of(name: &str) -> u64 {
 }
 
 impl Names {
-    /// Returns the locator of this scope.
+    /// Returns the locator for the scope of a decoded `Ref`.
     #[doc(hidden)]
     #[must_use]
-    pub fn locator(&self) -> Arc<dyn Locator> {
+    pub fn locator_of(node: &Node, scope: &str) -> Arc<dyn Locator> {
+        group_locator(node, scope).unwrap_or_else(|| Self::in_scope(node, scope).locator())
+    }
+
+    fn locator(&self) -> Arc<dyn Locator> {
         Arc::new(NameLocator(self.clone()))
     }
 

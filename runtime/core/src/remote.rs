@@ -21,6 +21,7 @@ pub(crate) mod on;
 pub(crate) mod pause;
 pub(crate) mod peer;
 mod queueing;
+pub(crate) mod reserved_refs;
 pub(crate) mod round_trip;
 pub(crate) mod route;
 pub(crate) mod send_options;

@@ -1,4 +1,4 @@
-//! Delivery to an address that outlives its actor: a key, a name, or a supervised child.
+//! Delivery to an address that outlives its actor: a key, a name, a supervised child or a process group.
 //!
 //! ```text
 //!   Ref, Via, ViaKey ──▶ Address ──▶ Router ── cast ──▶ the mailbox of the current instance
@@ -15,6 +15,9 @@
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
 //! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
+//! | `caller` | the calls that wait in that queue |
+//! | `pool`, `open_calls` | the router of a process group, and how busy its members are |
+//! | `fixed` | the router of a `Ref` that was made from a pid |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
 //! | `reservation` | whether a supervisor is going to start an instance |
@@ -25,13 +28,17 @@
 
 pub(crate) mod address;
 mod budget;
+mod caller;
 pub(crate) mod dead_letters;
 pub(crate) mod detour;
 mod driver;
 pub(crate) mod error;
 pub(crate) mod first;
+pub(crate) mod fixed;
 pub(crate) mod local;
 pub(crate) mod locator;
+pub(crate) mod open_calls;
+mod pool;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
 pub(crate) mod relay;

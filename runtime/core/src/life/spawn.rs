@@ -7,6 +7,7 @@ mod at_once;
 pub(crate) mod encoded;
 mod monitored;
 pub(crate) mod names;
+mod stop_on_drop;
 
 use std::any::TypeId;
 use std::fmt;

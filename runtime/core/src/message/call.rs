@@ -24,6 +24,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 pub(crate) use failed::Failed;
+pub use forward::Forwardable;
 use pushing::Pushing;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -157,7 +158,15 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             }
             (Locality::Remote(any), _) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
-                match send_remote(&any, &Typed::<A>::new(message), decode, timeout, &mut tracking) {
+                let message = Typed::<A>::new(message);
+                match send_remote(
+                    &any,
+                    LaneKey::of_sender(),
+                    &message,
+                    decode,
+                    timeout,
+                    &mut tracking,
+                ) {
                     Ok(state) => PendingCall { state, deadline, detach: None, tracking },
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
@@ -204,6 +213,7 @@ fn send_local<A: Actor, R>(
 
 fn send_remote<R: Send + 'static>(
     to: &AnyPid,
+    sender: LaneKey,
     message: &dyn AnyMessage,
     decode: DecodeReply<R>,
     timeout: Duration,
@@ -216,7 +226,7 @@ fn send_remote<R: Send + 'static>(
     let method = message.identify(peer)?;
     let decode = decode.ok_or_else(|| message.local_only())?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
-    let lane = LaneKey::of_sender().to(message.actor_type()).for_services(is_apart);
+    let lane = sender.to(message.actor_type()).for_services(is_apart);
     let mut payload = |out: &mut Envelope| message.encode(method.encoding, out);
     send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }
@@ -304,10 +314,14 @@ impl<R: Send + 'static> PendingCall<R> {
         mut message: A::Message,
         answer: oneshot::Receiver<Answer<R>>,
         timeout: Duration,
+        kept_caller: Option<&mut Option<Arc<LocalCaller>>>,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
         let caller = attach_caller::<A, R>(&mut message);
+        if let Some(kept) = kept_caller {
+            kept.clone_from(&caller);
+        }
         send_local(cell, message, answer, caller, deadline, tracking)
     }
 
@@ -328,13 +342,14 @@ impl<R: Send + 'static> PendingCall<R> {
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.
     pub(crate) fn remote(
         to: &AnyPid,
+        sender: LaneKey,
         message: &dyn AnyMessage,
         decode: DecodeReply<R>,
         timeout: Duration,
     ) -> Result<Self, CallError> {
         let deadline = Deadline::from_first_poll(timeout);
         let mut tracking = Tracking::new(message.called(), Recorded::WaitOnly);
-        let state = send_remote(to, message, decode, timeout, &mut tracking)?;
+        let state = send_remote(to, sender, message, decode, timeout, &mut tracking)?;
         Ok(Self { state, deadline, detach: None, tracking })
     }
 

@@ -103,7 +103,7 @@ impl<A: Actor> Locality<A> {
 }
 
 #[cold]
-fn cast_wait_local(
+pub(crate) fn cast_wait_local(
     cell: &dyn ActorRecord,
     mut message: Box<dyn AnyMessage>,
 ) -> BoxFuture<'_, Result<(), CastError>> {
@@ -119,7 +119,7 @@ fn cast_wait_local(
 
 /// Waits for room for a cast that was refused with `Overloaded`, and sends it.
 #[cold]
-fn cast_wait_remote(
+pub(crate) fn cast_wait_remote(
     to: &AnyPid,
     message: Box<dyn AnyMessage>,
 ) -> BoxFuture<'_, Result<(), CastError>> {
@@ -169,7 +169,7 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
 
 /// This is not inlined, so that it is compiled once, and a local waiting cast needs no large stack frame.
 #[inline(never)]
-fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
+pub(crate) fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     if any.is_local() {
         return Err(CastError::NoProc);
     }
@@ -183,7 +183,7 @@ fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> 
 }
 
 /// Like [`cast_remote`], but counts a cast that is refused with `Overloaded`.
-fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
+pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     cast_remote(to, message).map_err(|error| report_if_full(error, to, message.actor_type()))
 }
 

@@ -26,6 +26,7 @@ use crate::escaped::Escaped;
 use crate::message::reply::Reply;
 use crate::remote::envelope::Envelope;
 use crate::remote::wire::Refused;
+use crate::routing::open_calls::OpenCall;
 
 /// The items of a `#[call(stream)]` method, for its caller. The actor sends them through [`Items`].
 ///
@@ -41,6 +42,8 @@ use crate::remote::wire::Refused;
 pub struct ItemStream<T> {
     received: VecDeque<T>,
     rest: Rest<T>,
+    /// Makes a member of a process group count as busy until the stream ends.
+    pub(crate) open_call: Option<OpenCall>,
 }
 
 /// Where the items after the received ones come from.
@@ -112,6 +115,7 @@ impl<T: Send + 'static> ItemStream<T> {
             };
             if let Some(end) = end {
                 self.rest = Rest::Ended(end);
+                self.open_call = None;
             }
         }
     }
@@ -132,13 +136,13 @@ impl<T: Send + 'static> ItemStream<T> {
     }
 
     const fn of(rest: Rest<T>) -> Self {
-        Self { received: VecDeque::new(), rest }
+        Self { received: VecDeque::new(), rest, open_call: None }
     }
 }
 
 impl<T> FromIterator<T> for ItemStream<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        Self { received: items.into_iter().collect(), rest: Rest::Ended(Ok(())) }
+        Self { received: items.into_iter().collect(), rest: Rest::Ended(Ok(())), open_call: None }
     }
 }
 

@@ -133,6 +133,10 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         !std::mem::replace(&mut self.is_driven, true)
     }
 
+    pub(crate) const fn is_driven(&self) -> bool {
+        self.is_driven
+    }
+
     pub(crate) fn queued(&self) -> usize {
         self.returned.len() + self.queue.len()
     }
@@ -175,6 +179,11 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     /// Puts a cast at the front of the queue, and ahead of all callers.
     pub(crate) fn put_back(&mut self, cast: C) {
         self.queue.push_front(Numbered { number: 0, item: cast });
+    }
+
+    /// Takes back an admitted caller that has to keep waiting at the front of the queue.
+    pub(crate) fn put_back_caller(&mut self, caller: W) {
+        self.callers.push_front(Numbered { number: 0, item: caller });
     }
 
     pub(crate) fn oldest(&self) -> Option<&C> {

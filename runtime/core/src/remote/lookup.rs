@@ -22,6 +22,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::evolving::{Reader, append_copy};
 use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
+use crate::remote::reserved_refs::Detector;
 use crate::remote::send_options::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::MethodId;
@@ -152,7 +153,10 @@ impl Broadcast {
     pub fn of<A: Remote>(node: &Node, message: &A::Message) -> Result<Self, CastError> {
         let method =
             Wire::<A>::of().remote.identify_for(A::method(message), Reader::AnyPeerOf(node));
-        Self::encode::<A>(method, message)
+        let refs = Detector::begin();
+        let broadcast = Self::encode::<A>(method, message)?;
+        refs.check_all_peers(node)?;
+        Ok(broadcast)
     }
 
     fn encode<A: Remote>(

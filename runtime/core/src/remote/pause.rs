@@ -96,6 +96,11 @@ impl Pauses {
         self.has_any() && self.contains(key, method)
     }
 
+    /// Whether the receiver is paused for all methods.
+    pub(crate) fn is_paused_entirely(&self, key: ReceiverKey) -> bool {
+        self.has_any() && self.keys.lock().contains(&key)
+    }
+
     #[cold]
     fn contains(&self, key: ReceiverKey, method: MethodKey) -> bool {
         let keys = self.keys.lock();

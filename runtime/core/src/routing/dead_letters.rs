@@ -24,7 +24,7 @@ const WARNING_PAUSE: Duration = Duration::from_secs(10);
 pub struct DeadLetter {
     /// The name of the keyed actor type, or `None` for a cast to a cluster name.
     pub kind: Option<String>,
-    /// The key, or the cluster name.
+    /// The key, the name, or the process group.
     pub name: String,
     /// The method that the cast was for. It is empty if the actor type has no `name`.
     pub method: String,
@@ -36,7 +36,7 @@ pub struct DeadLetter {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DeadLetterReason {
-    /// No actor had the key or name for 30 s.
+    /// No actor had the key or name for 30 s, or the process group had no member.
     /// Check the name, and that a connected node runs that singleton or keyed actor type.
     NoOwner,
     /// The child was removed, or its supervisor has exited. For a keyed actor, starts have failed for about 30 s, or its

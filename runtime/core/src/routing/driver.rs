@@ -1,18 +1,21 @@
 //! The task that empties the queue of a router. It exists only while casts or callers wait.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::caller::{Caller, Turn};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::first::first;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
+use super::pool::Offer;
 use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
 use crate::escaped::Escaped;
 use crate::node::problems::Problem;
@@ -30,6 +33,8 @@ const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they s
 struct Driver {
     router: Arc<Router>,
     retry: Retry,
+    /// The pause before the members of a process group are checked for room again.
+    room_retry: Retry,
     /// The last reason for which a host has refused to start an instance.
     refusal: Option<RefError>,
     /// How long casts have waited for a start since the last delivery or report.
@@ -43,12 +48,15 @@ impl Router {
         let is_needed = route.needs_driver();
         drop(route);
         if is_needed {
-            let router = Arc::clone(self);
-            let retry = Retry::default();
-            self.context.node.run(
-                Driver { router, retry, refusal: None, waited: Duration::ZERO, has_warned: false }
-                    .run_and_wake(self.context.note_driven(self)),
-            );
+            let driver = Driver {
+                router: Arc::clone(self),
+                retry: Retry::default(),
+                room_retry: Retry::default(),
+                refusal: None,
+                waited: Duration::ZERO,
+                has_warned: false,
+            };
+            self.context.node.run(driver.run_and_wake(self.context.note_driven(self)));
         }
     }
 }
@@ -79,7 +87,7 @@ impl Driver {
         loop {
             // A new location is used at least once, even if routes change faster than they can be looked up.
             let step = if has_located { router.route.lock() } else { router.lock_current() }.step();
-            has_located = matches!(step, Step::Locate);
+            has_located = matches!(step, Step::Locate | Step::Admit(None, Caller::Sent(_)));
             match step {
                 Step::Flush(receipt) => {
                     receipt.confirm(&router.context.node).await;
@@ -91,7 +99,10 @@ impl Driver {
                     Box::pin(self.wait_for_init(&bound)).await;
                 }
                 Step::Send(bound, cast) => self.send(&bound.instance, cast).await,
-                Step::Admit(bound, caller) => {
+                Step::Admit(bound, Caller::Sent(caller)) => {
+                    Box::pin(self.admit_sent(bound, caller)).await;
+                }
+                Step::Admit(bound, Caller::Awaited(caller)) => {
                     if let Some(bound) = bound {
                         drop(caller.send(Ok(bound)));
                     }
@@ -99,6 +110,29 @@ impl Driver {
                 Step::Idle => return router.wake_remaining_senders().await,
             }
             tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    /// Lets a sent call wait for a started instance as a cast would, and then waits until the call has left.
+    async fn admit_sent(
+        &mut self,
+        bound: Option<Arc<Binding>>,
+        caller: oneshot::Sender<Result<Turn, RefError>>,
+    ) {
+        if caller.is_closed() {
+            return;
+        }
+        if let Some(bound) = bound.as_ref().filter(|bound| !bound.is_starting()) {
+            let (hold, released) = oneshot::channel();
+            drop(caller.send(Ok(Turn { instance: bound.instance.clone(), hold: Some(hold) })));
+            let _ = released.await;
+            return;
+        }
+
+        self.router.route.lock().put_back_caller(Caller::Sent(caller));
+        match bound {
+            Some(bound) => self.wait_for_init(&bound).await,
+            None => self.locate().await,
         }
     }
 
@@ -118,10 +152,15 @@ impl Driver {
         } else {
             clock.lock().start();
             let oldest = router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
-            oldest.map_or(Duration::ZERO, |accepted_at| clock.lock().time_left(accepted_at))
+            oldest.map_or(CAST_WAIT_MAX, |accepted_at| clock.lock().time_left(accepted_at))
         };
 
-        let locating = router.context.locator.locate(&router.key, Need::Mailbox);
+        let locating = async {
+            match router.pool() {
+                Some(pool) => Ok(pool.until_member(&router).await),
+                None => router.context.locator.locate(&router.key, Need::Mailbox).await,
+            }
+        };
         let found = interruptible(locating, changed, limit).await;
         if let Some(Err(error)) = &found {
             self.on_refusal(error).await;
@@ -149,7 +188,7 @@ impl Driver {
         let router = &self.router;
         let callers = router.route.lock().take_callers();
         for caller in callers {
-            drop(caller.send(Err(error.clone())));
+            caller.fail(error.clone());
         }
 
         self.refusal = Some(error.clone());
@@ -232,6 +271,10 @@ impl Driver {
         let Router { context, key, .. } = &*self.router;
         let address = context.address_of(key);
         let queued = self.router.queued();
+        if queued == 0 {
+            return;
+        }
+
         let why = format_args!("queued casts: {queued}");
         context.node.report_problem(
             Problem::error("LongWaitForStart", &address, &why).described(LONG_WAIT),
@@ -242,37 +285,74 @@ impl Driver {
     }
 
     async fn send(&mut self, to: &Instance, mut cast: Queued) {
-        let (router, lane) = (&self.router, cast.metadata.lane);
-        let sent = {
-            let Queued { message, metadata } = &mut cast;
-            let _trace = metadata.trace.enter();
-            router.send(router.route.lock(), to, &mut **message, lane, Some(metadata.accepted_at))
+        let router = Arc::clone(&self.router);
+        let Some(Offer { member: to, sent }) = offer(&router, to, &mut cast) else {
+            return router.route.lock().put_back(cast);
         };
-        match (sent, to) {
-            (Ok(()), _) => self.waited = Duration::ZERO,
-            (Err(Unsent::Closed), _) => {
-                router.route.lock().put_back(cast);
-                router.on_refused(to.pid(), &mut self.retry).await;
+        match sent {
+            Ok(()) => {
+                self.waited = Duration::ZERO;
+                self.room_retry = Retry::default();
             }
-            (Err(Unsent::Invalid(error)), _) => {
+            Err(Unsent::Closed) => {
+                router.route.lock().put_back(cast);
+                if router.pool().is_some() {
+                    // The members could take turns at refusing, so each refusal is followed by a pause.
+                    self.room_retry.wait(router.context.locator.changed(&router.key)).await;
+                } else {
+                    router.on_refused(to.pid(), &mut self.retry).await;
+                }
+            }
+            Err(Unsent::Invalid(error)) => {
                 router.drop_casts(vec![cast], &DeadLetterReason::BadMessage(error.to_string()));
             }
-            (Err(Unsent::Full | Unsent::QueueFull), Instance::Local(cell)) => {
-                if !cell.push_when_room(&mut *cast.message).await {
+            Err(Unsent::Full | Unsent::QueueFull) => Box::pin(self.wait_for_room(&to, cast)).await,
+        }
+    }
+
+    /// Waits until a full instance has taken the cast, or it is worth offering the cast again.
+    async fn wait_for_room(&mut self, to: &Instance, mut cast: Queued) {
+        let Self { router, room_retry, .. } = self;
+        let elsewhere = async {
+            match router.pool() {
+                Some(pool) => pool.until_other_member(router, to.pid(), room_retry).await,
+                None => pending().await,
+            }
+        };
+
+        match to {
+            Instance::Local(cell) => {
+                let given_up = async {
+                    elsewhere.await;
+                    false
+                };
+                if !first(cell.push_when_room(&mut *cast.message), given_up).await {
                     router.route.lock().put_back(cast);
                 }
             }
-            (Err(Unsent::Full | Unsent::QueueFull), Instance::Remote(any)) => {
-                let method = cast.message.identify(any.home());
+            Instance::Remote(any) => {
+                let (method, lane) = (cast.message.identify(any.home()), cast.metadata.lane);
                 router.route.lock().put_back(cast);
                 if let Ok(method) = method {
-                    any.home()
-                        .ready_on(lane, ReceiverKey::of_actor(any.serial()), method.key)
-                        .await;
+                    let receiver = ReceiverKey::of_actor(any.serial());
+                    first(any.home().ready_on(lane, receiver, method.key), elsewhere).await;
                 }
             }
         }
     }
+}
+
+/// Offers a queued cast to the instance that was located, or to any member if the address is a process group.
+fn offer(router: &Arc<Router>, located: &Instance, cast: &mut Queued) -> Option<Offer> {
+    let Queued { message, metadata } = cast;
+    let (lane, accepted_at) = (metadata.lane, Some(metadata.accepted_at));
+    let _trace = metadata.trace.enter();
+    if let Some(pool) = router.pool() {
+        return pool.offer(router, &mut **message, lane, accepted_at);
+    }
+
+    let sent = router.send(router.route.lock(), located, &mut **message, lane, accepted_at);
+    Some(Offer { member: located.clone(), sent })
 }
 
 /// Returns the output of `work`, unless `changed` completes or `limit` elapses first.

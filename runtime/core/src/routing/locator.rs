@@ -31,6 +31,12 @@ pub enum Namespace {
 impl Namespace {
     /// The scope that every node runs, which has the names of all singletons.
     pub const DEFAULT_SCOPE: &str = "default";
+
+    /// The beginning of the reserved scopes whose names are process groups.
+    pub const GROUP_PREFIX: &str = "starlings.ref.group/";
+
+    /// The reserved scope whose names are pids.
+    pub(super) const PIDS: &str = "starlings.ref.pid";
 }
 
 /// Finds the instances of the addresses in one [`Namespace`].
@@ -49,6 +55,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
 
     /// Finds the instance, and waits for as long as there is none.
     fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>>;
+
+    /// Picks the member of a process group for the message with the number `turn`. A full member is a last resort.
+    fn pick(&self, key: &str, turn: usize, vacancy: &dyn Fn(&AnyPid) -> Vacancy) -> Option<AnyPid> {
+        let _ = (key, turn, vacancy);
+        None
+    }
 
     /// Wraps a call in a request to the host that would start the instance, if that is on another node and relays calls.
     fn relay(&self, key: &str, call: &dyn Fn() -> Option<RelayedCall>) -> Option<HostRequest> {
@@ -87,6 +99,17 @@ pub trait Locator: Send + Sync + fmt::Debug {
         let _ = key;
         false
     }
+}
+
+/// Whether a member of a process group can take a message, as far as the sender knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Vacancy {
+    /// It can.
+    Room,
+    /// It may be able to later.
+    Full,
+    /// It must not be picked.
+    Closed,
 }
 
 /// The state that the instance must have reached before a sender gets its pid.

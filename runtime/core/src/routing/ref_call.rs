@@ -1,20 +1,28 @@
 //! A call through a [`Ref`](crate::Ref): it follows the address from one instance to the next, under one deadline.
 
+mod pooled;
+mod sent;
+
 use std::any::Any;
 use std::fmt;
 use std::future::{IntoFuture, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use sent::Detached;
+pub use sent::PendingRefCall;
 use tokio::time::{Instant, timeout_at};
 
+use super::caller::{Hold, Turn};
 use super::error::RefError;
 use super::locator::{Need, Retry};
+use super::open_calls::OpenCall;
 use super::reference::Target;
 use super::relay::HostRequest;
-use super::router::{Instance, Router};
+use super::router::{Instance, Mode, Router};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::awaiting::{Awaited, Callee, Waiting};
@@ -27,7 +35,7 @@ use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::{Reply, ReturnSlot};
 use crate::node::timings::Sample;
 use crate::pid::AnyPid;
-use crate::remote::carrier::BoxFuture;
+use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::pause::ReceiverKey;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
@@ -46,20 +54,34 @@ pub struct RefCall<A: Actor, R> {
     target: Target,
     message: A::Message,
     decode: DecodeReply<R>,
-    timeout: Duration,
+    /// `None` unless the caller has set one.
+    timeout: Option<Duration>,
+    keep_open: Option<KeepOpen<R>>,
     /// See [`RefCall::counted_as`].
     counted_as: Option<u16>,
 }
 
+/// Moves the count of an open call into its reply, which is a stream.
+type KeepOpen<R> = fn(&mut R, OpenCall);
+
 impl<A: Actor, R> RefCall<A, R> {
     pub(super) fn new(target: Target, message: A::Message, decode: DecodeReply<R>) -> Self {
-        let timeout = if target.has_deadline() { REF_TIMEOUT_DEFAULT } else { NO_DEADLINE };
-        Self { target, message, decode, timeout, counted_as: None }
+        Self { target, message, decode, timeout: None, keep_open: None, counted_as: None }
+    }
+
+    pub(super) fn kept_open_by(mut self, keep_open: KeepOpen<R>) -> Self {
+        self.keep_open = Some(keep_open);
+        self
+    }
+
+    fn time_limit(&self) -> Duration {
+        let default = if self.target.has_deadline() { REF_TIMEOUT_DEFAULT } else { NO_DEADLINE };
+        self.timeout.unwrap_or(default)
     }
 
     /// Sets how long to wait for the reply, 10 s by default. The time includes any wait for the actor to start or move.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout.min(CALL_TIMEOUT_MAX);
+        self.timeout = Some(timeout.min(CALL_TIMEOUT_MAX));
         self
     }
 
@@ -73,7 +95,8 @@ impl<A: Actor, R> RefCall<A, R> {
     /// Returns the callee, the message and the timeout.
     #[doc(hidden)]
     pub fn into_parts(self) -> (Target, A::Message, Duration) {
-        (self.target, self.message, self.timeout)
+        let timeout = self.time_limit();
+        (self.target, self.message, timeout)
     }
 }
 
@@ -88,11 +111,12 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     #[track_caller]
     pub fn wait(self) -> Result<R, RefError> {
         let node = self.target.router(ActorType::of::<A>())?.context.node.clone();
-        node.platform().runtime().block_on(self.run())
+        node.platform().runtime().block_on(self.run(None))
     }
 
-    async fn run(self) -> Result<R, RefError> {
-        let Self { target, message, decode, timeout, counted_as } = self;
+    async fn run(self, detached: Option<Box<Detached>>) -> Result<R, RefError> {
+        let timeout = self.time_limit();
+        let Self { target, message, decode, keep_open, counted_as, .. } = self;
         if A::IS_DURABLE
             && let Some(detour) = target.detour()
         {
@@ -111,6 +135,8 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             pending: None,
             reply: None,
             watch,
+            detached,
+            keep_open,
         };
         follow(&target, &mut call, timeout, counted_as).await?;
         call.reply.ok_or(RefError::Call(CallError::NoProc))
@@ -125,6 +151,12 @@ trait AnyCall: Send {
 
     /// Whether a full mailbox cannot refuse the call.
     fn outlasts_overload(&self) -> bool;
+
+    /// Whether the caller may be sending further messages meanwhile.
+    fn is_detached(&self) -> bool;
+
+    /// Lets a reply that is a stream count as an open call.
+    fn keep_open(&mut self, open: OpenCall);
 
     /// Returns whether the request was sent.
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool;
@@ -148,6 +180,8 @@ struct TypedCall<A: Actor, R> {
     reply: Option<R>,
     /// Only a call through a [`Ref::without_deadline`](crate::Ref::without_deadline) has one.
     watch: Option<Box<DropWatch>>,
+    detached: Option<Box<Detached>>,
+    keep_open: Option<KeepOpen<R>>,
 }
 
 impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
@@ -161,6 +195,16 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
 
     fn outlasts_overload(&self) -> bool {
         self.watch.is_some()
+    }
+
+    fn is_detached(&self) -> bool {
+        self.detached.is_some()
+    }
+
+    fn keep_open(&mut self, open: OpenCall) {
+        if let (Some(keep_open), Some(reply)) = (self.keep_open, &mut self.reply) {
+            keep_open(reply, open);
+        }
     }
 
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool {
@@ -178,7 +222,9 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         if self.outlasts_overload() {
             self.pending = Some(PendingCall::local_exempt(to, &mut self.message, answer, timeout));
         } else if let Some(cell) = ActorCell::<A>::downcast(to) {
-            self.pending = Some(PendingCall::local(cell, self.message.take(), answer, timeout));
+            let caller = self.detached.as_mut().map(|detached| &mut detached.caller);
+            self.pending =
+                Some(PendingCall::local(cell, self.message.take(), answer, timeout, caller));
         }
     }
 
@@ -187,12 +233,25 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
     }
 
     fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError> {
-        self.pending = Some(PendingCall::remote(to, &self.message, self.decode, timeout)?);
+        let lane = self.detached.as_ref().map_or_else(LaneKey::of_sender, |detached| detached.lane);
+        self.pending = Some(PendingCall::remote(to, lane, &self.message, self.decode, timeout)?);
         Ok(())
     }
 
     fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<(), CallError>> {
         let Some(pending) = &mut self.pending else { return Poll::Ready(Err(CallError::NoProc)) };
+        if let Some(detached) = &self.detached
+            && detached.is_given_up.load(Ordering::Relaxed)
+        {
+            if let Some(caller) = &detached.caller {
+                caller.cancel();
+            }
+            // Dropping a call that has left this node tells its handler, and does not make the actor skip it.
+            if pending.has_left_node() {
+                return Poll::Ready(Err(CallError::Timeout));
+            }
+        }
+
         let answer = ready!(match &mut self.watch {
             None => Pin::new(pending).poll(task),
             Some(watch) => pending.poll_without_deadline(watch, task),
@@ -220,7 +279,11 @@ async fn follow(
     let sample = method.sample(&router.context.timings);
     let mut outcome = Outcome { router, method, sample, is_known: false };
     let find_max = if target.has_deadline() { timeout } else { timeout.min(REF_TIMEOUT_DEFAULT) };
-    let answer = send(router, call, called, timeout, find_max).await;
+    let answer = match &router.mode {
+        Mode::Successive => send(router, call, called, timeout, find_max).await,
+        Mode::Pool(pool) => Box::pin(pooled::send(router, pool, call, timeout)).await,
+        Mode::Fixed(fixed) => send_once(&fixed.instance, call, timeout).await,
+    };
     outcome.is_known = true;
     match &answer {
         Ok(()) => {}
@@ -248,8 +311,10 @@ async fn send(
     let found_by =
         if find_max < timeout { until - timeout.saturating_sub(find_max) } else { until };
     let wait_for_key = |position| (Callee::Key(address()), Awaited::Call { method, position });
-    let mut bound = router.pid_now(need);
+    let is_detached = call.is_detached();
+    let mut bound = if is_detached { None } else { router.pid_now(need) };
     if bound.is_none()
+        && !is_detached
         && need == Need::Mailbox
         && let Some(host) = relay(router, call, timeout)
     {
@@ -264,11 +329,11 @@ async fn send(
         }
     }
     loop {
-        let instance = if let Some(instance) = bound.take() {
-            instance
+        let Turn { instance, hold } = if let Some(instance) = bound.take() {
+            Turn::at_once(instance)
         } else {
             refuse_if_ancestor(router, None)?;
-            let finding = timeout_at(found_by, router.pid(need));
+            let finding = timeout_at(found_by, find(router, need, is_detached));
             let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
             // Boxed, so that the future of a call to a known instance stays small.
             let found = Box::pin(Waiting::during(finding, wait_in_router)).await;
@@ -277,10 +342,14 @@ async fn send(
             }
             // If the instance is known, only queued casts were in the way, which a full mailbox can hold up for ever.
             let may_overtake = call.outlasts_overload() && !left.is_zero();
-            let found = found.ok().or_else(|| router.target().filter(|_| may_overtake).map(Ok));
-            found.ok_or_else(|| RefError::Unavailable(address()))??
+            let unavailable = || RefError::Unavailable(address());
+            match found {
+                Ok(turn) => turn?,
+                Err(_) if may_overtake => Turn::at_once(router.target().ok_or_else(unavailable)?),
+                Err(_) => return Err(unavailable()),
+            }
         };
-        if let Some(answer) = attempt(&instance, call, left).await {
+        if let Some(answer) = attempt(&instance, call, left, hold).await {
             return Ok(answer?);
         }
         refuse_if_ancestor(router, Some(instance.pid()))?;
@@ -289,6 +358,32 @@ async fn send(
             return Err(RefError::Unavailable(address()));
         }
     }
+}
+
+async fn find(router: &Arc<Router>, need: Need, is_detached: bool) -> Result<Turn, RefError> {
+    if is_detached { router.turn(need).await } else { router.pid(need).await.map(Turn::at_once) }
+}
+
+/// Sends a call to an instance that has no successor.
+async fn send_once(
+    to: &Instance,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), RefError> {
+    to.check_type(call.message()).map_err(RefError::Mismatch)?;
+    match to {
+        Instance::Local(cell) => {
+            call.send_local(Arc::clone(cell), ReturnSlot::new(to.pid().serial()), timeout);
+        }
+        Instance::Remote(pid) => {
+            if let Err(error) = call.send_remote(pid, timeout) {
+                // Spend budget, or a retry loop would never yield.
+                tokio::task::coop::consume_budget().await;
+                return Err(error.into());
+            }
+        }
+    }
+    Ok(poll_fn(|task| call.poll(task)).await?)
 }
 
 /// Sends the first call to a key through its host, and returns that host. Returns `None` if nothing was sent.
@@ -317,6 +412,7 @@ async fn attempt(
     to: &Instance,
     call: &mut dyn AnyCall,
     timeout: Duration,
+    hold: Option<Hold>,
 ) -> Option<Result<(), CallError>> {
     let slot = match to {
         Instance::Local(cell) => {
@@ -338,6 +434,7 @@ async fn attempt(
             }
         }
     };
+    drop(hold);
 
     let answer = poll_fn(|task| call.poll(task)).await;
     // The end of a session refuses the calls that still wait for it.
@@ -408,7 +505,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for RefCall<A, R> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.run())
+        Box::pin(self.run(None))
     }
 }
 

@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::address::{Address, Space, bad_address};
 use super::detour::Detour;
 use super::error::RefError;
+use super::fixed::Lifetime;
 use super::locator::Namespace;
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
 use super::router::{Instance, Router};
@@ -21,10 +22,12 @@ use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::call::DecodeReply;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
+use crate::message::stream::ItemStream;
 use crate::message::waiting_cast::{CastTo, Casts};
 use crate::node::Node;
-use crate::pid::Pid;
+use crate::pid::{AnyPid, Pid};
 use crate::remote::decoding::decoding_node;
+use crate::remote::reserved_refs;
 
 /// The address of a service, with the actor's methods on it.
 ///
@@ -37,6 +40,9 @@ use crate::remote::decoding::decoding_node;
 /// | a supervised child | [`Cx::child`](crate::Cx::child), [`ChildSpec::with_ref`](crate::ChildSpec::with_ref) | no |
 /// | a cluster singleton | `node.names().get(name)` | yes |
 /// | a keyed actor | `node.keyed(kind).get(key)` | yes |
+/// | any member of a process group | `node.groups().get(group, pick)`, which has its own rules | yes |
+/// | one instance | [`Ref::to`]; it queues nothing, and its messages behave like those by pid | yes |
+/// | an actor that stops with its last `Ref` | [`Spawn::stop_on_drop`](crate::Spawn::stop_on_drop) | no |
 ///
 /// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
 /// - A **cast** never waits. It is queued on this node until an instance can take it: see [Queued casts](#queued-casts).
@@ -158,7 +164,7 @@ impl Target {
     /// Returns the namespace and the key or cluster name, under which the target can be stored.
     ///
     /// # Errors
-    /// `BadAddress` if the address is invalid, or works only on this node.
+    /// `BadAddress` if the address is invalid, or is neither a key nor a cluster name.
     pub fn address<A: Actor>(&self) -> Result<(Namespace, String), RefError> {
         if self.node().is_some() {
             self.router(ActorType::of::<A>())?;
@@ -175,6 +181,32 @@ impl Target {
         Self::on::<A>(Some(node), Parts { namespace, key })
     }
 
+    /// Returns the target of one instance.
+    pub(crate) fn of_pid(actor: &'static ActorType, pid: &AnyPid) -> Self {
+        match pid.home().owner() {
+            Some(node) => Self::fixed(&node, actor, pid, Lifetime::Independent),
+            None => Self(Place::Unbound(Arc::new((Space::Pids, format!("{pid:?}"))))),
+        }
+    }
+
+    pub(crate) fn fixed(
+        node: &Node,
+        actor: &'static ActorType,
+        pid: &AnyPid,
+        lifetime: Lifetime,
+    ) -> Self {
+        Self(Place::Bound(node.address_of_pid(actor, pid, lifetime)))
+    }
+
+    /// Returns the encoded form, unless the target works only on its own node.
+    fn portable(&self) -> Option<Parts<Namespace, &str>> {
+        if matches!(&self.0, Place::Bound(address) if address.owns_actor()) {
+            return None;
+        }
+        let (space, key) = self.parts();
+        Some(Parts { namespace: space.namespace()?, key })
+    }
+
     fn cast_any(&self, message: &mut dyn AnyMessage) -> Result<(), CastError> {
         self.router(message.actor_type()).map_err(|error| bad_address(&error))?.cast(message)
     }
@@ -186,6 +218,15 @@ impl Target {
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> RefCall<A, R> {
         RefCall::new(self.clone(), make(Reply::nowhere()), decode)
+    }
+
+    /// Like [`Target::call`], for a `#[call(stream)]` method.
+    pub fn stream<A: Actor, T>(
+        &self,
+        decode: DecodeReply<ItemStream<T>>,
+        make: impl FnOnce(Reply<ItemStream<T>>) -> A::Message,
+    ) -> RefCall<A, ItemStream<T>> {
+        self.call(decode, make).kept_open_by(|stream, open| stream.open_call = Some(open))
     }
 
     /// Returns the actor's casts in the form that waits for room. The macro's method `waiting` calls this.
@@ -242,18 +283,30 @@ impl Target {
     }
 
     fn on<A: Remote>(node: Option<&Node>, Parts { namespace, key }: Parts) -> Self {
+        let space = Space::of(namespace.clone());
         let bound = node.and_then(|node| {
+            if space == Space::Pids {
+                let pid = key.parse().ok()?;
+                return Some(node.address_of_pid(
+                    ActorType::of::<A>(),
+                    &pid,
+                    Lifetime::Independent,
+                ));
+            }
             let locator = node.registry()?.locator(node, &namespace, A::NAME)?;
             Some(node.address_space::<A>(namespace.clone(), || locator).address(&key))
         });
-        Self(bound.map_or_else(
-            || Place::Unbound(Arc::new((Space::Cluster(namespace), key))),
-            Place::Bound,
-        ))
+        Self(bound.map_or_else(|| Place::Unbound(Arc::new((space, key))), Place::Bound))
     }
 }
 
 impl<A: Referable> Ref<A> {
+    /// Returns a `Ref` to one instance.
+    #[must_use]
+    pub fn to(pid: Pid<A>) -> Self {
+        Self::of(Target::of_pid(ActorType::of::<A>(), pid.any()))
+    }
+
     /// Wraps an address in a `Ref`, which has the actor's methods.
     #[doc(hidden)]
     #[must_use]
@@ -285,7 +338,8 @@ impl<A: Referable> Ref<A> {
         Self::of(Target(Place::Diverted(Arc::new(Diverted { target, detour }))))
     }
 
-    /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary.
+    /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary. For a process
+    /// group, this picks a member.
     ///
     /// # Errors
     /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
@@ -325,12 +379,12 @@ impl<A: Referable> Ref<A> {
     where
         A: Addressable,
     {
-        let (Space::Cluster(namespace), key) = self.target().parts() else { return self.clone() };
-        let parts = Parts { namespace: namespace.clone(), key: key.to_owned() };
+        let Some(Parts { namespace, key }) = self.target().portable() else { return self.clone() };
+        let parts = Parts { namespace, key: key.to_owned() };
         Self::of(Target::on::<A>(Some(node), parts))
     }
 
-    fn of(target: Target) -> Self {
+    pub(crate) fn of(target: Target) -> Self {
         Self { methods: target.into() }
     }
 
@@ -381,12 +435,21 @@ impl<A: Referable> Hash for Ref<A> {
 
 impl<A: Addressable> Serialize for Ref<A> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (Space::Cluster(namespace), key) = self.target().parts() else {
+        self.target().serialize(serializer)
+    }
+}
+
+impl Serialize for Target {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Some(parts) = self.portable() else {
             return Err(serde::ser::Error::custom(format_args!(
                 "the `Ref` to {self} works only on its own node: send a pid, or give the actor a cluster name"
             )));
         };
-        Parts { namespace, key }.serialize(serializer)
+        if matches!(self.parts().0, Space::Pids | Space::Groups(_)) {
+            reserved_refs::note_encoded();
+        }
+        parts.serialize(serializer)
     }
 }
 
@@ -407,7 +470,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// Prints `kind/key` for a keyed actor, and otherwise the name or the id of the child.
+/// Prints `kind/key` for a keyed actor, and otherwise the name, the group, the pid or the id of the child.
 impl<A: Referable> fmt::Display for Ref<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.target().fmt(f)

@@ -24,6 +24,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::evolving::Reader;
 use crate::remote::pause::ReceiverKey;
+use crate::remote::reserved_refs::Detector;
 use crate::remote::route::copied;
 use crate::remote::wire::{Check, Encoding, MethodId, MethodKey};
 
@@ -55,8 +56,11 @@ impl RelayedCall {
             return None;
         }
 
+        let refs = Detector::begin();
         let payload =
             message.encode_alone(id.encoding).ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
+        refs.check_all_peers(node).ok()?;
+
         let check = Bytes::from_static(id.check.0);
         let payload = Vec::from(payload).into();
         Some(Self { method: id.key, check, payload })

@@ -37,7 +37,8 @@ use crate::remote::wire::{CallRef, Header, MethodId, MethodKey};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReturnAddress {
     pub(crate) router: u64,
-    /// The sender's [`LaneKey`], on which the router sends the cast again.
+    /// The sender's [`LaneKey`], on which the router sends the cast again. The router of a process group keeps no order,
+    /// and puts the serial of the member here.
     pub(crate) lane: u64,
     pub(crate) accepted_at: Stamp,
 }

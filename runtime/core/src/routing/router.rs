@@ -12,10 +12,13 @@ use tokio::sync::{Notify, oneshot};
 
 use super::address::{Context, Space};
 use super::budget::{Room, Share};
+use super::caller::Caller;
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::first::first;
+use super::fixed::Fixed;
 use super::locator::{Location, Need, Retry};
+use super::pool::Pool;
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
 use super::wait_clock::{Stamp, WaitClock};
@@ -26,10 +29,11 @@ use crate::life::awaiting::Callee;
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
 use crate::life::hosting::is_thread_killed;
 use crate::message::call::tracking::CalledMethod;
-use crate::message::erased::AnyMessage;
+use crate::message::erased::{ActorType, AnyMessage};
 use crate::message::mailbox::{Fill, Overflow, Refused};
 use crate::message::sending::wait_for_room;
 use crate::message::trace::CapturedTrace;
+use crate::node::Node;
 use crate::node::problems::Loss;
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
@@ -44,6 +48,7 @@ use crate::remote::wire::{Check, Encoding, MethodKey};
 pub(crate) struct Router {
     pub(super) context: Arc<Context>,
     pub(super) key: Arc<str>,
+    pub(super) mode: Mode,
     pub(super) route: Mutex<ActiveRoute>,
     /// Set by the first cast. A router that only serves calls does not need it.
     casting: OnceLock<Casting>,
@@ -52,8 +57,15 @@ pub(crate) struct Router {
 
 pub(super) type ActiveRoute = Route<Arc<Binding>, Receipt, Queued, Caller>;
 
-/// A caller that waits behind queued casts. If this is dropped, the caller tries again.
-pub(super) type Caller = oneshot::Sender<Result<Arc<Binding>, RefError>>;
+/// How many instances an address has.
+pub(super) enum Mode {
+    /// One after another.
+    Successive,
+    /// Any number at a time.
+    Pool(Box<Pool>),
+    /// Only one.
+    Fixed(Box<Fixed>),
+}
 
 pub(super) struct Casting {
     /// Identifies the router in a [`ReturnAddress`].
@@ -85,6 +97,25 @@ pub(super) enum Instance {
 }
 
 impl Instance {
+    pub(super) fn of(node: &Node, actor: &ActorType, pid: &AnyPid) -> Self {
+        let cell = node.cell_of(pid).and_then(AnyCell::into_record);
+        match cell.filter(|cell| cell.actor_type().id == actor.id) {
+            Some(cell) => Self::Local(cell),
+            None => Self::Remote(node.bind(pid)),
+        }
+    }
+
+    /// Fails if this is a running local actor of another type.
+    pub(super) fn check_type(&self, message: &dyn AnyMessage) -> Result<(), String> {
+        if let Self::Remote(pid) = self
+            && let Some(cell) = pid.home().local_cell(pid.serial())
+        {
+            let (found, wanted) = (cell.core().type_name(), (message.actor_type().name)());
+            return Err(format!("{pid} is a `{found}`, not a `{wanted}`"));
+        }
+        Ok(())
+    }
+
     pub(super) fn pid(&self) -> &AnyPid {
         match self {
             Self::Local(cell) => cell.core().pid(),
@@ -137,23 +168,24 @@ enum Access {
 
 /// Finding the instance.
 impl Router {
-    pub(super) fn new(context: Arc<Context>, key: Arc<str>) -> Self {
+    pub(super) fn new(context: Arc<Context>, key: Arc<str>, mode: Mode) -> Self {
         Self {
             context,
             key,
+            mode,
             route: Mutex::default(),
             casting: OnceLock::new(),
             has_relayed: false.into(),
         }
     }
 
+    pub(super) fn pool(&self) -> Option<&Pool> {
+        if let Mode::Pool(pool) = &self.mode { Some(pool) } else { None }
+    }
+
     pub(super) fn bind(&self, location: Location) -> Arc<Binding> {
         let Context { node, actor, locator, .. } = &*self.context;
-        let cell = node.cell_of(&location.pid).and_then(AnyCell::into_record);
-        let instance = match cell.filter(|cell| cell.actor_type().id == actor.id) {
-            Some(cell) => Instance::Local(cell),
-            None => Instance::Remote(node.bind(&location.pid)),
-        };
+        let instance = Instance::of(node, actor, &location.pid);
         let is_unconfirmed = instance.may_be_starting() && locator.needs_start_check(&self.key);
         Arc::new(Binding { instance, location, is_unconfirmed: is_unconfirmed.into() })
     }
@@ -194,7 +226,7 @@ impl Router {
 
     /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an
     /// instance whose `init` waits for another must not count towards that limit, or the two could deadlock.
-    fn note_wait(&self) {
+    pub(super) fn note_wait(&self) {
         let caller = current_actor().and_then(|serial| self.context.node.cell(serial));
         if let Some(handoff) = caller.and_then(|cell| cell.core().handoff()) {
             handoff.note_wait();
@@ -259,8 +291,14 @@ impl Router {
 
     /// Waits for a pid for a link or a monitor.
     pub(super) async fn look_up(self: &Arc<Self>) -> Result<Instance, RefError> {
-        let early = async { Ok(self.admit_during_init(true).await.instance.clone()) };
-        first(self.pid(Need::Started), early).await
+        match &self.mode {
+            Mode::Fixed(fixed) => Ok(fixed.instance.clone()),
+            Mode::Pool(pool) => Ok(pool.next_member(self, &[]).await),
+            Mode::Successive => {
+                let early = async { Ok(self.admit_during_init(true).await.instance.clone()) };
+                first(self.pid(Need::Started), early).await
+            }
+        }
     }
 
     /// The current instance, if casts wait for its `init`.
@@ -279,6 +317,9 @@ impl Router {
 
     /// The pid of the current instance if it is known, regardless of queued casts.
     pub(super) fn target(&self) -> Option<Instance> {
+        if let Mode::Fixed(fixed) = &self.mode {
+            return Some(fixed.instance.clone());
+        }
         self.lock_current().target().map(|bound| bound.instance.clone())
     }
 
@@ -314,7 +355,7 @@ impl Router {
             return Access::Locate;
         }
         let (caller, admitted) = oneshot::channel();
-        route.wait(caller, Caller::is_closed);
+        route.wait(Caller::Awaited(caller), Caller::is_closed);
         self.drive(route);
         Access::Wait(admitted)
     }
@@ -336,7 +377,7 @@ impl Binding {
         self.is_unconfirmed.store(false, Ordering::Release);
     }
 
-    fn meets(&self, need: Need) -> bool {
+    pub(super) fn meets(&self, need: Need) -> bool {
         need == Need::Mailbox || self.location.has_started
     }
 }
@@ -344,6 +385,10 @@ impl Binding {
 /// Casting. A cast that is not accepted stays with its sender.
 impl Router {
     pub(crate) fn cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
+        if let Mode::Fixed(fixed) = &self.mode {
+            return fixed.cast(message);
+        }
+
         self.try_cast(message).map_err(|unsent| {
             message.discard();
             match unsent {
@@ -367,6 +412,10 @@ impl Router {
         if is_thread_killed() {
             tokio::task::yield_now().await;
         }
+        if let Mode::Fixed(fixed) = &self.mode {
+            return fixed.cast_wait(message).await;
+        }
+
         let removal_count = &self.casting().removal_count;
         let removals_before = removal_count.load(Ordering::Acquire);
 
@@ -423,6 +472,10 @@ impl Router {
 
     /// Returns `None` if the cast must be queued.
     fn send_directly(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Option<Result<(), Unsent>> {
+        if let Some(pool) = self.pool() {
+            return pool.send_directly(self, message);
+        }
+
         let route = self.lock_current();
         let bound = route.direct().filter(|bound| !bound.is_starting()).cloned()?;
         let lane = LaneKey::of_sender().to(self.context.actor);
@@ -464,14 +517,19 @@ impl Router {
             Instance::Remote(_) => return Err(Unsent::Closed),
         };
         let accepted_at = accepted_at.unwrap_or_else(|| self.casting().clock.lock().now());
-        let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
+        let next_lane = if self.pool().is_some() { any.serial() } else { lane.0 };
+        let back = ReturnAddress { router: self.casting().id, lane: next_lane, accepted_at };
         let sent = message.identify(any.home()).and_then(|method| {
             let options = SendOptions::cast_to(self.context.actor, lane);
             any.home().send_routed(options, any.serial(), method, back, &mut |out| {
                 message.encode(method.encoding, out)
             })
         });
-        sent.map(|receipt| route.sent(receipt)).map_err(|error| match error {
+        let keep = |receipt| match self.pool() {
+            Some(pool) => pool.note_sent(receipt),
+            None => route.sent(receipt),
+        };
+        sent.map(keep).map_err(|error| match error {
             CastError::Overloaded => Unsent::Full,
             CastError::NoProc | CastError::NoConnection(_) => Unsent::Closed,
             CastError::BadMessage(_) | CastError::TooLarge { .. } => Unsent::Invalid(error),
@@ -529,7 +587,7 @@ impl Router {
 
 /// The size of a cast on the wire, or 0 if its address or its method is local.
 fn encoded_len(context: &Context, message: &dyn AnyMessage) -> Result<usize, CastError> {
-    if !matches!(context.space, Space::Cluster(_))
+    if !matches!(context.space, Space::Cluster(_) | Space::Groups(_))
         || message.identify(context.node.own_peer()).is_err()
     {
         return Ok(0);
@@ -561,13 +619,21 @@ impl Router {
         metadata.accepted_at = metadata.accepted_at.min(back.accepted_at);
         let cast = Queued { message, metadata };
         let mut route = self.route.lock();
-        if !route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)) {
+        let was_sent = match self.pool() {
+            Some(pool) => pool.has_sent_to(by),
+            None => route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)),
+        };
+        if !was_sent {
             drop(route);
             let why = "a node returned a cast that was not sent to it";
             self.drop_casts(vec![cast], &DeadLetterReason::BadMessage(why.to_owned()));
         } else if self.context.is_closed() {
             drop(route);
             self.drop_casts(vec![cast], &DeadLetterReason::Shutdown);
+        } else if let Some(pool) = self.pool() {
+            pool.note_returned(&self, AnyPid::new(Arc::clone(by), back.lane));
+            route.put_back(cast);
+            self.drive(route);
         } else {
             route.on_returned(cast);
             self.drive(route);
@@ -576,7 +642,8 @@ impl Router {
 
     /// Whether the router can be dropped without losing a cast.
     pub(super) fn is_settled(&self) -> bool {
-        self.route.lock().is_settled(Receipt::is_confirmed)
+        self.pool().is_none_or(Pool::is_settled)
+            && self.route.lock().is_settled(Receipt::is_confirmed)
     }
 
     /// How many casts are queued.
@@ -615,9 +682,10 @@ impl Router {
         self.wake_driver();
     }
 
-    /// Drops the queued casts, because the node shuts down.
+    /// Drops the queued casts and callers, because the node shuts down.
     pub(super) fn abandon(&self) {
         let casts = self.route.lock().take_casts();
+        let _callers = self.route.lock().take_callers();
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
         self.wake_driver();
         if let Some(casting) = self.casting.get() {
@@ -628,6 +696,9 @@ impl Router {
 
 impl Drop for Router {
     fn drop(&mut self) {
+        if let Mode::Fixed(fixed) = &self.mode {
+            fixed.on_dropped(&self.context.node);
+        }
         if let Some(casting) = self.casting.get() {
             self.context.unregister(casting.id);
         }

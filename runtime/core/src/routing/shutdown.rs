@@ -10,6 +10,7 @@ use super::locator::CAST_WAIT_MAX;
 use super::returns::Receipt;
 use super::router::Router;
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
@@ -96,12 +97,16 @@ impl Node {
         })
     }
 
-    /// Whether the router of a local name or of a child is delivering its queue to one of these local actors.
+    /// Whether the router of a local name, a child or a group is delivering its queue to one of these local actors.
     pub(crate) fn is_routing_to(&self, is_wanted: &dyn Fn(u64) -> bool) -> bool {
         let Some(routing) = self.find_extension::<Routing>() else { return false };
+        let is_wanted = |pid: &AnyPid| pid.is_local() && is_wanted(pid.serial());
         routing.driven_local_routers().iter().any(|router| {
+            if let Some(pool) = router.pool() {
+                return pool.peek(router, &is_wanted).is_some();
+            }
             let location = router.context.locator.locate_now(&router.key);
-            location.is_some_and(|found| found.pid.is_local() && is_wanted(found.pid.serial()))
+            location.is_some_and(|found| is_wanted(&found.pid))
         })
     }
 

@@ -92,7 +92,11 @@ fn method(actor: &Actor, method: &Method) -> TokenStream {
         Kind::Call(reply) => {
             let decode = codec::reply_decoder(actor, method, reply);
             let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
-            (quote!(#rt::RefCall<#ty, #reply>), quote!(self.0.call::<#ty, #reply>(#decode, #make)))
+            let build = match function.item() {
+                Some(item) => quote!(stream::<#ty, #item>),
+                None => quote!(call::<#ty, #reply>),
+            };
+            (quote!(#rt::RefCall<#ty, #reply>), quote!(self.0.#build(#decode, #make)))
         }
     };
     quote! {

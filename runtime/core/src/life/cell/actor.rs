@@ -203,7 +203,11 @@ impl dyn ActorRecord {
         self.refuse(message, CallError::Overloaded);
     }
 
-    fn discard_refused(&self, message: &mut dyn AnyMessage, error: CastError) -> CastError {
+    pub(crate) fn discard_refused(
+        &self,
+        message: &mut dyn AnyMessage,
+        error: CastError,
+    ) -> CastError {
         if error == CastError::Overloaded {
             self.report_loss(Loss::MailboxFull, 1, &"");
         }

@@ -28,6 +28,7 @@ use crate::message::reply::{Encode, Reply};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
+use crate::remote::reserved_refs::Detector;
 use crate::remote::wire;
 
 /// How many items may wait for a reader on the same node. Their size is unknown, so they are few.
@@ -155,7 +156,9 @@ impl<T> Items<T> {
         };
         source.wait_for_room().await?;
         let scratch = &mut *scratch.lock();
-        let encoded = wire::encoded(|| encode(&item, scratch));
+        let refs = Detector::begin();
+        let encoded = wire::encoded(|| encode(&item, scratch))
+            .and_then(|()| refs.check(&source.peer).map_err(|refused| scratch.refuse(refused)));
         let sent = encoded.map(|()| source.push(scratch)).map_err(|error| {
             let why = scratch.take_refusal(&error);
             self.ending.end(Err(CallError::BadMessage(why.clone()).into()));

@@ -50,7 +50,7 @@ pub(crate) struct Sources(Mutex<OrdMap<CallRef, Arc<Source>>>);
 
 /// The actor's end of a stream.
 pub(super) struct Source {
-    peer: Arc<Peer>,
+    pub(super) peer: Arc<Peer>,
     id: CallRef,
     buffer: Mutex<Buffer>,
     /// Notified when the buffer is emptied or closed.

@@ -1,0 +1,131 @@
+//! A process group as the address of a `Ref`.
+//!
+//! The `Ref` is encoded as the name `GROUP` in the scope `starlings.ref.group/RULE/SCOPE`. With `Pick::ByKey`, the name is
+//! `GROUP/KEY`, and the rule is the length of `GROUP`, so that the keys do not each need a namespace.
+
+use std::sync::Arc;
+
+use starlings_runtime::service::{Location, Locator, Namespace, Need, Vacancy};
+use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable};
+
+use super::{Groups, Pick};
+use crate::key::Key;
+
+#[derive(Debug)]
+struct GroupLocator {
+    groups: Groups,
+    rule: String,
+}
+
+struct Choice<'a> {
+    group: &'a str,
+    pick: Pick<'a>,
+}
+
+impl Groups {
+    /// Returns a [`Ref`] that sends each message to one member of a group, on any node: a worker pool.
+    ///
+    /// The messages have no order. If a member is stopping or its mailbox is full, another one gets the message, except that
+    /// [`Pick::ByKey`] keeps to a full member. A call whose handler has begun is never repeated, nor is one that fails with
+    /// its member's node. The casts in the mailbox of a member that crashes are dropped, and are counted as lost.
+    ///
+    /// While the group has no member, calls wait until their timeout and then fail with `Unavailable`. Casts wait for 30 s,
+    /// and then become [dead letters](Node::dead_letters). All members must be of type `A`: a message that is picked for
+    /// another actor fails with `Mismatch` or `BadMessage`.
+    #[doc(alias("pool", "load balancing"))]
+    #[must_use]
+    pub fn get<A: Referable>(&self, group: &str, pick: Pick<'_>) -> Ref<A> {
+        let rule = rule_of(group, pick);
+        let scope = format!("{}{rule}/{}", Namespace::GROUP_PREFIX, self.0.effects().scope);
+        let locator = || Arc::new(GroupLocator { groups: self.clone(), rule }) as _;
+        let space = self.0.node().address_space::<A>(Namespace::Scope(scope), locator);
+
+        Ref::from_address(if let Pick::ByKey(key) = pick {
+            space.address(&format!("{group}/{key}"))
+        } else {
+            space.address(group)
+        })
+    }
+}
+
+/// Returns the locator for the scope of a decoded `Ref`, if that is a `Ref` to a group.
+pub(crate) fn group_locator(node: &Node, scope: &str) -> Option<Arc<dyn Locator>> {
+    let (rule, scope) = scope.strip_prefix(Namespace::GROUP_PREFIX)?.split_once('/')?;
+    Some(Arc::new(GroupLocator { groups: Groups::in_scope(node, scope), rule: rule.to_owned() }))
+}
+
+fn rule_of(group: &str, pick: Pick<'_>) -> String {
+    match pick {
+        Pick::Random => "random".to_owned(),
+        #[expect(deprecated, reason = "both names mean the same")]
+        Pick::RoundRobin | Pick::InTurn => "round-robin".to_owned(),
+        Pick::Nearest => "nearest".to_owned(),
+        Pick::LeastBusy => "least-busy".to_owned(),
+        Pick::ByKey(_) => group.len().to_string(),
+    }
+}
+
+impl GroupLocator {
+    fn parse<'a>(&self, name: &'a str) -> Option<Choice<'a>> {
+        let pick = match self.rule.as_str() {
+            "random" => Pick::Random,
+            "round-robin" => Pick::RoundRobin,
+            "nearest" => Pick::Nearest,
+            "least-busy" => Pick::LeastBusy,
+            group_len => {
+                let (group, rest) = name.split_at_checked(group_len.parse().ok()?)?;
+                return Some(Choice { group, pick: Pick::ByKey(rest.strip_prefix('/')?) });
+            }
+        };
+        Some(Choice { group: name, pick })
+    }
+
+    fn any_member(&self, name: &str) -> Option<AnyPid> {
+        self.pick(name, 0, &|_| Vacancy::Room)
+    }
+}
+
+impl Locator for GroupLocator {
+    fn check(&self, name: &str) -> Result<(), RefError> {
+        let Some(Choice { group, .. }) = self.parse(name) else {
+            let why = format!("this build cannot pick a member by the rule {:?}", self.rule);
+            return Err(RefError::BadAddress(why));
+        };
+        Key::check(group).map_err(|error| RefError::BadAddress(error.to_string()))
+    }
+
+    fn pick(
+        &self,
+        name: &str,
+        turn: usize,
+        vacancy: &dyn Fn(&AnyPid) -> Vacancy,
+    ) -> Option<AnyPid> {
+        let Choice { group, pick } = self.parse(name)?;
+        self.groups.pick_vacant(&self.groups.snapshot(group), pick, turn, vacancy)
+    }
+
+    fn locate<'a>(&'a self, name: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
+        Box::pin(async move {
+            loop {
+                let changed = self.changed(name);
+                if let Some(pid) = self.any_member(name) {
+                    return Ok(Location { pid, has_started: true, version: 0, until: None });
+                }
+                changed.await;
+            }
+        })
+    }
+
+    /// A member is picked for one message only.
+    fn is_current(&self, _: &str, _: &Location) -> bool {
+        false
+    }
+
+    fn changed<'a>(&'a self, _: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(self.groups.0.effects().changes.notified())
+    }
+
+    fn has_candidates(&self, name: &str) -> bool {
+        self.any_member(name).is_some()
+    }
+}

@@ -1,0 +1,91 @@
+//! A caller that waits in the queue of a router.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::error::RefError;
+use super::locator::Need;
+use super::router::{Binding, Instance, Router};
+
+/// If this is dropped, the caller tries again.
+pub(super) enum Caller {
+    /// Its sender sends nothing else meanwhile, so the queue moves on as soon as it is admitted.
+    Awaited(oneshot::Sender<Result<Arc<Binding>, RefError>>),
+    /// Later messages of its sender may be behind it, so the queue stands still until the call has left.
+    Sent(oneshot::Sender<Result<Turn, RefError>>),
+}
+
+/// The permission to send a call to an instance.
+pub(super) struct Turn {
+    pub(super) instance: Instance,
+    pub(super) hold: Option<Hold>,
+}
+
+/// Makes the driver wait until it is dropped.
+pub(super) type Hold = oneshot::Sender<Infallible>;
+
+impl Turn {
+    /// A turn for which nobody waits.
+    pub(super) const fn at_once(instance: Instance) -> Self {
+        Self { instance, hold: None }
+    }
+}
+
+impl Caller {
+    pub(super) fn is_closed(&self) -> bool {
+        match self {
+            Self::Awaited(caller) => caller.is_closed(),
+            Self::Sent(caller) => caller.is_closed(),
+        }
+    }
+
+    pub(super) fn fail(self, error: RefError) {
+        match self {
+            Self::Awaited(caller) => drop(caller.send(Err(error))),
+            Self::Sent(caller) => drop(caller.send(Err(error))),
+        }
+    }
+}
+
+impl Router {
+    /// Waits until a call may be sent in order with both earlier and later messages. The first poll takes its place.
+    pub(super) async fn turn(self: &Arc<Self>, need: Need) -> Result<Turn, RefError> {
+        self.note_wait();
+        let admitted = {
+            let mut route = self.lock_current();
+            let ready = route.direct().filter(|bound| bound.meets(need) && !bound.is_starting());
+            if let Some(bound) = ready {
+                return Ok(Turn::at_once(bound.instance.clone()));
+            }
+
+            let (caller, admitted) = oneshot::channel();
+            route.wait(Caller::Sent(caller), Caller::is_closed);
+            self.drive(route);
+            admitted
+        };
+
+        // The driver drops its callers only when the node has shut down.
+        let unavailable = |_| RefError::Unavailable(self.context.address_of(&self.key));
+        let turn = admitted.await.map_err(unavailable)??;
+        if need == Need::Started {
+            self.context.locator.locate(&self.key, need).await?;
+        }
+        Ok(turn)
+    }
+
+    /// Waits until the casts that are queued now have left.
+    pub(super) async fn wait_behind_casts(&self) {
+        let admitted = {
+            let mut route = self.route.lock();
+            if !route.is_driven() {
+                return;
+            }
+            let (caller, admitted) = oneshot::channel();
+            route.wait(Caller::Awaited(caller), Caller::is_closed);
+            admitted
+        };
+        let _ = admitted.await;
+    }
+}

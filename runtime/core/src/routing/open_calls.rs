@@ -1,0 +1,44 @@
+//! Counts the calls and streams that this node has open at each member of a process group.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::node::Node;
+use crate::ordered::OrdMap;
+use crate::pid::AnyPid;
+
+/// The count for each member that has any.
+#[derive(Default)]
+struct OpenCalls(Mutex<OrdMap<AnyPid, usize>>);
+
+/// Counts as one open call until it is dropped.
+pub(crate) struct OpenCall {
+    all: Arc<OpenCalls>,
+    member: AnyPid,
+}
+
+/// Returns the number of calls and streams that a node has open at an actor through the `Ref`s of process groups.
+#[must_use]
+pub fn open_calls(node: &Node, member: &AnyPid) -> usize {
+    let Some(all) = node.find_extension::<OpenCalls>() else { return 0 };
+    all.0.lock().get(member).copied().unwrap_or(0)
+}
+
+impl OpenCall {
+    pub(super) fn begin(node: &Node, member: &AnyPid) -> Self {
+        let all = node.extension(OpenCalls::default);
+        *all.0.lock().entry(member.clone()).or_default() += 1;
+        Self { all, member: member.clone() }
+    }
+}
+
+impl Drop for OpenCall {
+    fn drop(&mut self) {
+        let mut counts = self.all.0.lock();
+        match counts.get_mut(&self.member) {
+            Some(count @ 2..) => *count -= 1,
+            Some(_) | None => drop(counts.remove(&self.member)),
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! The router of a process group, which picks a member for each message.
+//!
+//! It promises no order, so its casts can be in flight to several nodes, and a returned cast needs no flush. Casts are
+//! queued while the group has no open member. Waiting casts are also queued while all members are full.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+
+use super::locator::{Location, Retry, Vacancy};
+use super::returns::Receipt;
+use super::router::{Instance, Router, Unsent};
+use super::wait_clock::Stamp;
+use crate::error::CastError;
+use crate::message::erased::AnyMessage;
+use crate::message::mailbox::Fill;
+use crate::ordered::OrdSet;
+use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
+use crate::remote::pause::ReceiverKey;
+use crate::remote::peer::Peer;
+
+/// What the router of a group keeps instead of one current instance.
+#[derive(Default)]
+pub(super) struct Pool {
+    /// The number of picks so far.
+    turn: AtomicUsize,
+    /// The receipt for the last cast to each node.
+    in_flight: Mutex<Vec<Receipt>>,
+    /// The members that have returned a cast. A closed mailbox never opens again.
+    closed: Mutex<OrdSet<AnyPid>>,
+}
+
+/// The outcome of offering a cast to the members of a group.
+pub(super) struct Offer {
+    /// The last member that was tried.
+    pub(super) member: Instance,
+    pub(super) sent: Result<(), Unsent>,
+}
+
+/// Picking.
+impl Pool {
+    /// Picks the member for a message. The members in `avoided` count as full.
+    fn pick(&self, router: &Router, avoided: &[AnyPid]) -> Option<Instance> {
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let vacancy = |pid: &AnyPid| match self.vacancy(pid) {
+            Vacancy::Room if avoided.contains(pid) => Vacancy::Full,
+            found @ (Vacancy::Room | Vacancy::Full | Vacancy::Closed) => found,
+        };
+        let Router { context, key, .. } = router;
+        let pid = context.locator.pick(key, turn, &vacancy)?;
+        Some(Instance::of(&context.node, context.actor, &pid))
+    }
+
+    /// Like [`Pool::pick`], but waits for a member.
+    pub(super) async fn next_member(&self, router: &Router, avoided: &[AnyPid]) -> Instance {
+        loop {
+            if let Some(member) = self.pick(router, avoided) {
+                return member;
+            }
+            self.until_member(router).await;
+        }
+    }
+
+    /// Returns the member that would be picked among those that are wanted, without using up a turn.
+    pub(super) fn peek(
+        &self,
+        router: &Router,
+        is_wanted: &dyn Fn(&AnyPid) -> bool,
+    ) -> Option<AnyPid> {
+        let vacancy =
+            |pid: &AnyPid| if is_wanted(pid) { self.vacancy(pid) } else { Vacancy::Closed };
+        router.context.locator.pick(&router.key, self.turn.load(Ordering::Relaxed), &vacancy)
+    }
+
+    /// Waits until the group has a member that takes messages.
+    pub(super) async fn until_member(&self, router: &Router) -> Location {
+        loop {
+            let changed = router.context.locator.changed(&router.key);
+            if let Some(pid) = self.peek(router, &|_| true) {
+                return Location { pid, has_started: true, version: 0, until: None };
+            }
+            changed.await;
+        }
+    }
+
+    /// Waits until a cast had better go to another member than this full one. Mailboxes tell only the senders in their own
+    /// queue about room, so this polls.
+    pub(super) async fn until_other_member(
+        &self,
+        router: &Router,
+        full: &AnyPid,
+        retry: &mut Retry,
+    ) {
+        loop {
+            retry.wait(router.context.locator.changed(&router.key)).await;
+            let best = self.peek(router, &|_| true);
+            if best.is_none_or(|best| best != *full && self.vacancy(&best) == Vacancy::Room) {
+                return;
+            }
+        }
+    }
+
+    fn vacancy(&self, member: &AnyPid) -> Vacancy {
+        let home = member.home();
+        let is_full = if member.is_local() {
+            let cell = home.local_cell(member.serial()).filter(|cell| !cell.core().is_exiting());
+            let Some(cell) = cell else { return Vacancy::Closed };
+            let Fill { len, capacity, .. } = cell.fill();
+            len >= capacity
+        } else if home.has_said_farewell() || self.closed.lock().contains(member) {
+            return Vacancy::Closed;
+        } else {
+            home.pauses.is_paused_entirely(ReceiverKey::of_actor(member.serial()))
+        };
+        if is_full { Vacancy::Full } else { Vacancy::Room }
+    }
+}
+
+/// Casting.
+impl Pool {
+    /// Returns `None` if the cast must be queued.
+    pub(super) fn send_directly(
+        &self,
+        router: &Arc<Router>,
+        message: &mut dyn AnyMessage,
+    ) -> Option<Result<(), Unsent>> {
+        if router.route.lock().is_driven() {
+            return None;
+        }
+
+        let lane = LaneKey::of_sender().to(router.context.actor);
+        match self.offer(router, message, lane, None)?.sent {
+            Err(Unsent::Closed) => None,
+            other => Some(other),
+        }
+    }
+
+    /// Offers a cast to one member after another, until one takes it or none has room. Returns `None` if the group has no
+    /// open member.
+    pub(super) fn offer(
+        &self,
+        router: &Arc<Router>,
+        message: &mut dyn AnyMessage,
+        lane: LaneKey,
+        accepted_at: Option<Stamp>,
+    ) -> Option<Offer> {
+        let mut tried = Vec::new();
+        loop {
+            let member = self.pick(router, &tried)?;
+            let is_last =
+                tried.contains(member.pid()) || self.vacancy(member.pid()) == Vacancy::Full;
+            let sent = match member.check_type(message) {
+                Ok(()) => router.send(router.route.lock(), &member, message, lane, accepted_at),
+                Err(why) => Err(Unsent::Invalid(CastError::BadMessage(why))),
+            };
+
+            if is_last || !matches!(sent, Err(Unsent::Full | Unsent::Closed)) {
+                return Some(Offer { member, sent });
+            }
+            tried.push(member.pid().clone());
+        }
+    }
+
+    pub(super) fn note_sent(&self, receipt: Receipt) {
+        let mut in_flight = self.in_flight.lock();
+        in_flight.retain(|other| !other.is_confirmed() && !Arc::ptr_eq(&other.peer, &receipt.peer));
+        in_flight.push(receipt);
+    }
+
+    pub(super) fn has_sent_to(&self, peer: &Arc<Peer>) -> bool {
+        self.in_flight.lock().iter().any(|receipt| Arc::ptr_eq(&receipt.peer, peer))
+    }
+
+    /// Whether no cast can be returned any more.
+    pub(super) fn is_settled(&self) -> bool {
+        self.in_flight.lock().iter().all(Receipt::is_confirmed)
+    }
+
+    /// Stops picking a member that has returned a cast, and forgets those that the group would not offer anyway.
+    pub(super) fn note_returned(&self, router: &Router, member: AnyPid) {
+        let is_offered = |closed: &AnyPid| {
+            let only = |pid: &AnyPid| if pid == closed { Vacancy::Room } else { Vacancy::Closed };
+            router.context.locator.pick(&router.key, 0, &only).is_some()
+        };
+        let mut closed = self.closed.lock();
+        if !closed.contains(&member) {
+            closed.retain(is_offered);
+            closed.insert(member);
+        }
+    }
+}

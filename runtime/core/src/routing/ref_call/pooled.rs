@@ -1,0 +1,60 @@
+//! A call to a process group. It goes to one member after another, until one has begun to handle it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+use super::{AnyCall, attempt};
+use crate::life::awaiting::{Awaited, Waiting};
+use crate::remote::sender::current_actor;
+use crate::routing::error::RefError;
+use crate::routing::locator::Retry;
+use crate::routing::open_calls::OpenCall;
+use crate::routing::pool::Pool;
+use crate::routing::router::Router;
+
+pub(super) async fn send(
+    router: &Arc<Router>,
+    pool: &Pool,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), RefError> {
+    let node = &router.context.node;
+    let now = Instant::now();
+    let until = now + timeout;
+    let found_by = now + node.start_wait_max().map_or(timeout, |max| max.min(timeout));
+    let unavailable = || RefError::Unavailable(router.context.address_of(&router.key));
+    let method = call.message().called();
+    let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
+
+    // A member that calls its own group could not answer itself.
+    let mut avoided = Vec::from_iter(current_actor().map(|serial| node.own_pid(serial)));
+    let mut retry = Retry::default();
+    loop {
+        let finding = timeout_at(found_by, async {
+            router.wait_behind_casts().await;
+            pool.next_member(router, &avoided).await
+        });
+        let member = Waiting::during(finding, wait_in_router).await.map_err(|_| unavailable())?;
+        member.check_type(call.message()).map_err(RefError::Mismatch)?;
+
+        let open = OpenCall::begin(node, member.pid());
+        let left = until.saturating_duration_since(Instant::now());
+        if let Some(answer) = attempt(&member, call, left, None).await {
+            call.keep_open(open);
+            return Ok(answer?);
+        }
+        drop(open);
+
+        if avoided.contains(member.pid()) {
+            let changed = router.context.locator.changed(&router.key);
+            let _ = timeout_at(found_by, retry.wait(changed)).await;
+        } else {
+            avoided.push(member.pid().clone());
+        }
+        if Instant::now() >= found_by {
+            return Err(unavailable());
+        }
+    }
+}
