@@ -17,7 +17,7 @@
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
-//! | `reservation` | whether a supervisor is going to start an instance |
+//! | `reservation`, `remote_names` | whether a supervisor is going to start an instance |
 //! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -35,6 +35,7 @@ pub(crate) mod locator;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
 pub(crate) mod relay;
+pub(crate) mod remote_names;
 pub(crate) mod reservation;
 pub(crate) mod returns;
 pub(crate) mod router;

@@ -244,6 +244,7 @@ impl SessionIngress {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
+            Header::ChildName { name, change } => self.peer.on_child_name(&self.node, name, change),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
@@ -401,6 +402,7 @@ impl SessionIngress {
             | Header::AwaitStart { .. }
             | Header::AwaitChildren { .. }
             | Header::ChildRemoved { .. }
+            | Header::ChildName { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }

@@ -77,7 +77,7 @@ use crate::remote::decoding::decoding_node;
 /// [dead letters](Node::dead_letters), and senders that wait for room get `NoProc`. The same happens when their node stops.
 ///
 /// Other casts become dead letters after 30 s without an instance. That applies to a key that cannot start, a name that
-/// nobody supervises, a child that was stopped with `terminate_child`, and a local name whose supervisor is on another node.
+/// nobody supervises, and a child that was stopped with `terminate_child`.
 ///
 /// # Examples
 ///

@@ -5,16 +5,15 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::address::{Routing, Space};
 use super::local::ChildInstance;
 use super::locator::{Locator, Namespace};
 use super::reference::Target;
+use super::remote_names::{NameChange, RemoteReservation, ReservedNames, announce_removal};
 use super::router::Router;
+use crate::identity::NodeId;
 use crate::node::Node;
 use crate::node::registry::Candidacy;
-use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::wire::Header;
@@ -23,6 +22,11 @@ use crate::remote::wire::Header;
 #[derive(Debug)]
 pub(crate) enum ChildAddress {
     LocalName(String),
+    /// The local name of the child on another node.
+    RemoteName {
+        host: NodeId,
+        name: String,
+    },
     ClusterName(String),
     Ref(Arc<ChildInstance>),
 }
@@ -47,7 +51,7 @@ impl ChildAddress {
     pub(crate) fn id(&self, node: &Node) -> AddressId {
         let own = node.instance().clone();
         match self {
-            Self::LocalName(name) => {
+            Self::LocalName(name) | Self::RemoteName { name, .. } => {
                 AddressId { space: Space::LocalNames(own), name: name.clone() }
             }
             Self::ClusterName(name) => {
@@ -63,12 +67,26 @@ impl ChildAddress {
         self.local_routers(node).iter().any(|router| router.queued() > 0)
     }
 
+    pub(super) fn wake_routers(&self, node: &Node) {
+        for router in self.local_routers(node) {
+            router.wake_driver();
+        }
+    }
+
+    pub(super) fn drop_unsupervised_casts(&self, node: &Node) {
+        for router in self.local_routers(node) {
+            if !router.context.locator.is_supervised(&router.key) {
+                router.on_child_removed();
+            }
+        }
+    }
+
     fn local_routers(&self, node: &Node) -> Vec<Arc<Router>> {
         match self {
             Self::LocalName(name) => {
                 node.routers_of(&Space::LocalNames(node.instance().clone()), name)
             }
-            Self::ClusterName(_) => Vec::new(),
+            Self::RemoteName { .. } | Self::ClusterName(_) => Vec::new(),
             Self::Ref(child) => Vec::from_iter(child.router()),
         }
     }
@@ -82,20 +100,22 @@ pub(crate) struct Reservation {
     is_held: bool,
     /// Makes the reservation of a cluster name visible.
     membership: Option<Box<dyn Candidacy>>,
+    remote: Option<RemoteReservation>,
 }
-
-/// The number of held reservations for each local name that has any.
-#[derive(Default)]
-struct ReservedNames(Mutex<OrdMap<String, usize>>);
 
 impl Reservation {
     /// Creates a reservation that is not held yet.
     pub(crate) const fn new(node: Node, address: ChildAddress) -> Self {
-        Self { node, address, is_held: false, membership: None }
+        Self { node, address, is_held: false, membership: None, remote: None }
     }
 
     pub(crate) const fn address(&self) -> &ChildAddress {
         &self.address
+    }
+
+    /// The other node on which the address is, if any.
+    pub(crate) const fn host(&self) -> Option<&NodeId> {
+        if let ChildAddress::RemoteName { host, .. } = &self.address { Some(host) } else { None }
     }
 
     pub(crate) const fn is_held(&self) -> bool {
@@ -103,15 +123,17 @@ impl Reservation {
     }
 
     pub(crate) fn hold(&mut self, supervisor: &AnyPid) {
-        if std::mem::replace(&mut self.is_held, true) {
+        if self.is_held && self.remote.as_ref().is_none_or(RemoteReservation::is_current) {
             return;
         }
+        self.is_held = true;
 
         let node = &self.node;
         match &self.address {
-            ChildAddress::LocalName(name) => {
-                let names = node.extension(ReservedNames::default);
-                *names.0.lock().entry(name.clone()).or_default() += 1;
+            ChildAddress::LocalName(name) => node.extension(ReservedNames::default).add(name),
+            ChildAddress::RemoteName { host, name } => {
+                self.remote = RemoteReservation::make(node, host, name);
+                self.is_held = self.remote.is_some();
             }
             ChildAddress::ClusterName(name) => {
                 let Some(registry) = node.registry() else { return };
@@ -122,7 +144,7 @@ impl Reservation {
             }
             ChildAddress::Ref(child) => child.reserve(),
         }
-        self.wake_routers();
+        self.address.wake_routers(&self.node);
     }
 
     /// Lets the casts for the address expire in the usual time.
@@ -134,34 +156,29 @@ impl Reservation {
         match &self.address {
             ChildAddress::LocalName(name) => {
                 let Some(names) = self.node.find_extension::<ReservedNames>() else { return };
-                let mut counts = names.0.lock();
-                if let Some(count @ 2..) = counts.remove(name) {
-                    counts.insert(name.clone(), count - 1);
+                names.remove(name);
+            }
+            ChildAddress::RemoteName { name, .. } => {
+                if let Some(remote) = self.remote.take() {
+                    remote.announce(name, NameChange::Released);
                 }
             }
             ChildAddress::ClusterName(_) => self.membership = None,
             ChildAddress::Ref(child) => child.release(),
         }
-        self.wake_routers();
+        self.address.wake_routers(&self.node);
     }
 
     /// Turns the casts that wait for the address into dead letters, unless another supervisor has the same child.
     pub(crate) fn cancel(mut self) {
         self.release();
 
-        if let ChildAddress::ClusterName(name) = &self.address {
-            return self.node.announce_removal(name);
-        }
-        for router in self.address.local_routers(&self.node) {
-            if !router.context.locator.is_supervised(&router.key) {
-                router.on_child_removed();
+        match &self.address {
+            ChildAddress::ClusterName(name) => self.node.announce_removal(name),
+            ChildAddress::RemoteName { host, name } => announce_removal(&self.node, host, name),
+            ChildAddress::LocalName(_) | ChildAddress::Ref(_) => {
+                self.address.drop_unsupervised_casts(&self.node);
             }
-        }
-    }
-
-    fn wake_routers(&self) {
-        for router in self.address.local_routers(&self.node) {
-            router.wake_driver();
         }
     }
 }
@@ -193,7 +210,13 @@ impl Node {
 
     pub(super) fn is_name_reserved(&self, name: &str) -> bool {
         let names = self.find_extension::<ReservedNames>();
-        names.is_some_and(|names| names.0.lock().contains_key(name))
+        if names.is_some_and(|names| names.contains(name)) {
+            return true;
+        }
+
+        // A node that is leaving starts no children for other nodes.
+        !self.is_leaving()
+            && self.routing_peers().iter().any(|peer| peer.reserved_names.contains(name))
     }
 
     /// A node that shuts down announces nothing, because its replacement may run the singleton.

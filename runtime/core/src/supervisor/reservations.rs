@@ -3,6 +3,7 @@
 use super::Supervisor;
 use super::adopted::ChildRecord;
 use super::child::ChildSpec;
+use crate::identity::NodeId;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, ChildStatus, Input, Request};
@@ -33,6 +34,22 @@ impl ChildRecord {
             .take()
             .into_iter()
             .flat_map(|all| all.own.into_iter().chain(all.inherited))
+    }
+
+    /// Reserves the child's local name on the node of its next start. That lasts until the child runs on another.
+    pub(super) fn reserve_name_on(&mut self, host: &NodeId, node: &Node, supervisor: &AnyPid) {
+        let (Some(name), Some(all)) = (&self.spec.names.local, &mut self.reservations) else {
+            return;
+        };
+        if host == node.name() || all.own.iter().any(|reservation| reservation.host() == Some(host))
+        {
+            return;
+        }
+
+        let address = ChildAddress::RemoteName { host: host.clone(), name: name.clone() };
+        let mut reservation = Reservation::new(node.clone(), address);
+        reservation.hold(supervisor);
+        all.own.push(reservation);
     }
 
     pub(super) fn has_inherited(&self) -> bool {
@@ -138,6 +155,12 @@ impl Supervisor {
             inherited.drain(..).for_each(Reservation::cancel);
         }
 
+        if let Some(pid) = child.status.pid() {
+            own.retain(|reservation| {
+                reservation.host().is_none_or(|host| *host == pid.instance().node)
+            });
+        }
+
         let is_delayed =
             matches!(child.status, ChildStatus::Retrying | ChildStatus::Waiting { .. });
         let is_restarting = is_delayed || !inherited.is_empty();
@@ -152,7 +175,7 @@ impl Supervisor {
                         && !node.is_leaving()
                         && !watched.any(|watched| watched.name == *name)
                 }
-                ChildAddress::Ref(_) => true,
+                ChildAddress::RemoteName { .. } | ChildAddress::Ref(_) => true,
             };
             if is_wanted && !runs_elsewhere && is_needed {
                 reservation.hold(self.reports.supervisor());

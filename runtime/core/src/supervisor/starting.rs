@@ -186,6 +186,7 @@ impl Supervisor {
         child_start.options.runs_once = runs_once;
         if let Some(node) = target {
             self.placements.add(node.clone());
+            record.reserve_name_on(&node, cx.node(), self.reports.supervisor());
             let session = session_with(cx.node(), &node);
             record.assignment = Some(Assignment { node, session });
         }

@@ -187,3 +187,39 @@ fn a_singleton_that_keeps_crashing_moves_despite_its_backoff() {
         Ok(())
     });
 }
+
+#[test]
+fn casts_to_a_local_name_wait_for_a_supervisor_on_another_node() {
+    for end in ["recovery", "removal", "shutdown"] {
+        seeds(1).run(async |world| {
+            let [a, b] = world.start(["a", "b"], host).await?;
+            let ledger = Ledger::new();
+            let child = ledger.plan("db").placed(Placement::FirstOf(vec![b.name().clone()]));
+            let child = child.name("db").transient().backoff(Backoff::new(secs(5), secs(10)));
+            let top = Supervisor::one_for_one().child(child).start(&a).await?;
+
+            ledger.with(|entries| entries.broken.insert(b.name().clone()));
+            ledger.one("db").fail()?;
+            sleep(secs(1)).await;
+            let letters = b.dead_letters();
+            b.get::<Part>("db").finish()?;
+            sleep(secs(60)).await;
+            assert!(letters.is_empty());
+
+            if end == "recovery" {
+                ledger.with(|entries| entries.broken.clear());
+                sleep(secs(15)).await;
+                assert_eq!(ledger.with(|entries| entries.terminated.len()), 2);
+            } else if end == "removal" {
+                top.terminate_child("db".into()).await??;
+                top.delete_child("db".into()).await??;
+                sleep(secs(1)).await;
+            } else {
+                a.shutdown().await;
+                sleep(secs(35)).await;
+            }
+            assert_eq!(letters.len(), usize::from(end != "recovery"), "{end}");
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,119 @@
+//! Reserves the local name of a child on the child's node, for a supervisor on another node.
+//!
+//! A reservation ends with the session in which it was made, so a lost supervisor leaves none behind.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::reservation::ChildAddress;
+use crate::identity::NodeId;
+use crate::node::Node;
+use crate::node::names::NAME_BYTES_MAX;
+use crate::ordered::OrdMap;
+use crate::remote::carrier::LaneKey;
+use crate::remote::needs::Hold;
+use crate::remote::peer::Peer;
+use crate::remote::wire::Header;
+
+/// The most names that one peer can reserve. Casts to further names expire as if nobody supervised them.
+const NAMES_MAX: usize = 1 << 16;
+
+/// What a supervisor does with a name. The variants are part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum NameChange {
+    Reserved,
+    Released,
+    /// The child will not return. Its name has been released before.
+    Removed,
+}
+
+/// The number of reservations of each local name that has any.
+#[derive(Default)]
+pub(crate) struct ReservedNames(Mutex<OrdMap<String, usize>>);
+
+impl ReservedNames {
+    pub(super) fn add(&self, name: &str) {
+        *self.0.lock().entry(name.to_owned()).or_default() += 1;
+    }
+
+    pub(super) fn remove(&self, name: &str) {
+        let mut counts = self.0.lock();
+        if let Some(count @ 2..) = counts.remove(name) {
+            counts.insert(name.to_owned(), count - 1);
+        }
+    }
+
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.0.lock().contains_key(name)
+    }
+}
+
+/// The supervisor's side of a reservation that a peer has been told of.
+#[derive(Debug)]
+pub(super) struct RemoteReservation {
+    peer: Arc<Peer>,
+    session_number: u64,
+    /// No link keeps the session open during a backoff.
+    _session: Hold,
+}
+
+impl RemoteReservation {
+    /// Returns `None` if `host` is not connected, or runs a release without reservations.
+    pub(super) fn make(node: &Node, host: &NodeId, name: &str) -> Option<Self> {
+        let peer = node.connected_peer(host).filter(|peer| peer.reports_starts())?;
+        let made = Self { session_number: peer.session_number(), peer, _session: node.hold(host) };
+        made.announce(name, NameChange::Reserved);
+        Some(made)
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.peer.session().is_some() && self.peer.session_number() == self.session_number
+    }
+
+    pub(super) fn announce(&self, name: &str, change: NameChange) {
+        if self.is_current() {
+            let notice = Header::ChildName { name: name.to_owned(), change };
+            self.peer.send_notice(LaneKey::RETURNS, &notice);
+        }
+    }
+}
+
+/// Tells `host` that a child will not return. A node that shuts down does not, because its replacement may start the child.
+pub(super) fn announce_removal(node: &Node, host: &NodeId, name: &str) {
+    if let Some(peer) = node.connected_peer(host)
+        && peer.reports_starts()
+        && !node.is_leaving()
+    {
+        let notice = Header::ChildName { name: name.to_owned(), change: NameChange::Removed };
+        peer.send_notice(LaneKey::RETURNS, &notice);
+    }
+}
+
+impl Peer {
+    /// Handles [`Header::ChildName`].
+    pub(crate) fn on_child_name(&self, node: &Node, name: String, change: NameChange) {
+        let names = &self.reserved_names;
+        match change {
+            NameChange::Reserved => {
+                if name.len() <= NAME_BYTES_MAX && names.0.lock().len() < NAMES_MAX {
+                    names.add(&name);
+                }
+            }
+            NameChange::Released => names.remove(&name),
+            NameChange::Removed => {
+                return ChildAddress::LocalName(name).drop_unsupervised_casts(node);
+            }
+        }
+        ChildAddress::LocalName(name).wake_routers(node);
+    }
+
+    /// Ends the reservations of a session that has closed.
+    pub(crate) fn release_names(&self, node: &Node) {
+        let names = std::mem::take(&mut *self.reserved_names.0.lock());
+        for name in names.into_keys() {
+            ChildAddress::LocalName(name).wake_routers(node);
+        }
+    }
+}
