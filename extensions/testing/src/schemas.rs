@@ -28,6 +28,7 @@ use std::path::Path;
 
 pub use change::{SchemaChange, Verdict};
 pub use error::SchemaError;
+use lock_file::LockFile;
 use part::Part;
 use samples::{Sample, StoredType, Stores, Writer};
 use serde::Serialize;
@@ -231,18 +232,24 @@ impl Schemas {
         Ok(comparison.changes)
     }
 
-    fn compare_with(&self, locked: Vec<Part>) -> Result<Comparison, SchemaError> {
+    fn compare_with(&self, file: LockFile) -> Result<Comparison, SchemaError> {
         self.check_names()?;
         self.check_samples_are_used()?;
         let mut locked: OrdMap<_, _> =
-            locked.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
+            file.entries.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
         let mut changes = Vec::new();
         let mut entries = Vec::new();
         for interface in &self.interfaces {
+            // A node of 0.1.4 tells its peers the encoding of its spawnable types only, and reads no other.
+            let can_gain_evolve = !file.is_from_0_1_4
+                || locked.contains_key(&format!("spawn {}", part::escaped(interface.name)));
             for operation in &interface.operations {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;
                 let old = locked.remove(&entry.label);
                 changes.extend(messages::compare(old.as_ref(), &entry, operation.positional));
+                if !can_gain_evolve {
+                    changes.extend(messages::refuse_new_evolve(old.as_ref(), &entry));
+                }
                 if let Some(old) = &old
                     && matches!(operation.kind, OperationKind::Method(_))
                     && arguments::is_durable(interface)

@@ -12,6 +12,10 @@ use super::{SchemaError, messages, stored};
 
 /// The first line. A change of the format needs a new number.
 const HEADER: &str =
+    "# Starlings schema lock, format 2. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
+
+/// The first line up to release 0.1.4. The entries are the same.
+const HEADER_1: &str =
     "# Starlings schema lock, format 1. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
 
 /// The indentation of one level.
@@ -34,8 +38,16 @@ struct Numbered {
     entry: Part,
 }
 
-/// Returns the entries of the file, or `None` if it does not exist.
-pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
+/// What a lock file says about the build that wrote it.
+#[derive(Default)]
+pub(super) struct LockFile {
+    pub(super) entries: Vec<Part>,
+    /// Whether that build used Starlings 0.1.4 or earlier.
+    pub(super) is_from_0_1_4: bool,
+}
+
+/// Reads the file, or returns `None` if it does not exist.
+pub(super) fn read(path: &Path) -> Result<Option<LockFile>, SchemaError> {
     let path = path.to_owned();
     let text = match fs::read_to_string(&path) {
         // Git and editors change line ends, and some add a byte order mark.
@@ -47,12 +59,11 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
     if let Some(index) = text.lines().position(is_marker) {
         return Err(SchemaError::MergeConflict { path, line: index + 1 });
     }
-    let entries = parse(&text).and_then(validate);
-    entries.map(Some).map_err(|Fault { line, reason }| SchemaError::Malformed {
-        path,
-        line,
-        reason,
-    })
+
+    match parse(&text).and_then(validate) {
+        Ok(entries) => Ok(Some(LockFile { entries, is_from_0_1_4: text.starts_with(HEADER_1) })),
+        Err(Fault { line, reason }) => Err(SchemaError::Malformed { path, line, reason }),
+    }
 }
 
 /// Replaces the file in one step, so that a failure leaves the old one.
@@ -81,8 +92,8 @@ fn append(part: &Part, depth: usize, text: &mut String) {
 }
 
 fn parse(text: &str) -> Result<Vec<Numbered>, Fault> {
-    if text.lines().next() != Some(HEADER) {
-        let reason = "it must begin with the header `# Starlings schema lock, format 1`".to_owned();
+    if !matches!(text.lines().next(), Some(HEADER | HEADER_1)) {
+        let reason = "it must begin with the header `# Starlings schema lock, format 2`".to_owned();
         return Err(Fault { line: 1, reason });
     }
     let mut entries: Vec<Numbered> = Vec::new();

@@ -108,7 +108,7 @@ pub(super) fn compare(
     }
     if let Some(positional) = positional.filter(|_| !old.kind.ends_with(" by name")) {
         let mut changes = compare(Some(old), &without_evolve(new, positional), None);
-        let text = "has gained `evolve = true`; deploy that once no node runs Starlings 0.1.4, and change its types in a later release";
+        let text = "has gained `evolve = true`; change its types in a later release";
         changes.push(change(Verdict::Compatible, "", text));
         return changes;
     }
@@ -136,6 +136,16 @@ pub(super) fn compare(
         changes.push(change(Verdict::Compatible, "", "its description changed"));
     }
     changes
+}
+
+/// Reports a method that has gained `evolve` although the old build cannot read its messages then.
+pub(super) fn refuse_new_evolve(old: Option<&Part>, new: &Part) -> Option<SchemaChange> {
+    if old?.kind.ends_with(" by name") || !new.kind.ends_with(" by name") {
+        return None;
+    }
+
+    let text = "has gained `evolve = true`, but nodes of Starlings 0.1.4 answer BadMessage to that; first deploy this release of Starlings without the option, and accept the lock file with it";
+    Some(SchemaChange::new(Verdict::Breaks, &new.label, "", text))
 }
 
 /// The entry of a method as a build without `evolve` sees it.

@@ -95,7 +95,7 @@ fn a_damaged_file_is_refused_with_its_cause() {
         assert!(error.contains(cause), "{error}");
     };
     refused("", "line 1: it must begin with the header");
-    refused(&GOLDEN.replace("format 1", "format 2"), "line 1: it must begin with the header");
+    refused(&GOLDEN.replace("format 2", "format 3"), "line 1: it must begin with the header");
     refused(&GOLDEN.replacen("  key", "<<<<<<< HEAD\n  key", 1), "merge conflict at line 4");
     refused(&GOLDEN.replacen("  key", "oops\n  key", 1), "line 4: a line must have the form");
     refused(&GOLDEN.replacen("  key", "      key", 1), "line 4: the line is indented too far");

@@ -319,3 +319,27 @@ async fn turning_on_evolve_is_compatible_unless_the_method_changes_too() {
     assert_worst(&verdicts::<ordered::Till, named_noted::Till>(), Breaks, "shop.till sell");
     assert_bad_message(across::<ordered::Till, named_noted::Till>().await.sell(2, 5).await);
 }
+
+#[test]
+fn beside_release_0_1_4_only_a_spawnable_type_can_gain_evolve() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("schemas.lock");
+    let since_0_1_4 = |old: &Schemas, new: &Schemas| {
+        old.accept(&path).unwrap();
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(&path, text.replace("format 2", "format 1")).unwrap();
+        new.compare(&path).unwrap()
+    };
+    let spawnable = since_0_1_4(&lock::<ordered::Till>(), &lock::<named::Till>());
+    assert_worst(&spawnable, Compatible, "shop.till sell");
+
+    let old = Schemas::of(&builder()).actor::<ordered::Till>();
+    let new = Schemas::of(&builder()).actor::<named::Till>();
+    assert_worst(
+        &since_0_1_4(&old, &new),
+        Breaks,
+        "shop.till sell: has gained `evolve = true`, but",
+    );
+    assert_worst(&changes(&old, &new), Compatible, "shop.till sell");
+    assert!(since_0_1_4(&new, &new).is_empty());
+}
