@@ -18,10 +18,35 @@ use crate::LOG_TARGET;
 use crate::net::{NetConfig, options::NetOptions};
 use crate::node_ext::listen_address;
 
-/// The extension trait that provides `Node::builder`. The prelude imports it.
+/// The extension trait that provides `Node::builder` and `Node::local`. The prelude imports it.
 pub trait StartNode {
     /// Creates a builder for a node with this name, which has the form `name@host`.
     fn builder(name: &str) -> NodeBuilder;
+
+    /// Starts a node without a network, for a test, a library or a program whose actors are all local.
+    ///
+    /// Each call starts a separate node with a random name. Its actors keep running if the returned value is dropped.
+    ///
+    /// # Errors
+    /// `Service` if one of the node's own services does not start.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use starlings::prelude::*;
+    ///
+    /// # async fn doc() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::local().await?;
+    /// # Ok(()) }
+    /// ```
+    #[must_use = "the node starts when this is awaited"]
+    fn local() -> BoxFuture<'static, Result<Node, StartNodeError>> {
+        Box::pin(async {
+            // Nodes with one name could mistake each other's pids for their own.
+            let name = format!("local-{:08x}@localhost", Platform::current().random() >> 32);
+            NodeBuilder::new(&name).start().await
+        })
+    }
 }
 
 impl StartNode for Node {

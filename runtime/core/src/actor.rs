@@ -148,6 +148,16 @@ pub trait Actor: Sized + Send + 'static {
         None
     }
 
+    /// Runs the closure of [`Cx::then`] like a handler, which in a durable actor is a transaction.
+    #[doc(hidden)]
+    fn __starlings_turn(
+        &mut self,
+        cx: &mut Cx<Self>,
+        run: impl FnOnce(&mut Self, &mut Cx<Self>) -> Result<()>,
+    ) -> Result<()> {
+        run(self, cx)
+    }
+
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
     /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.

@@ -9,11 +9,13 @@ use syn::{Ident, ItemImpl};
 
 use crate::parse::Actor;
 
-/// Returns the actor's block, followed by the code that makes the compiler warn.
+/// Returns the actor's block, with the code that makes the compiler point out mistakes.
 pub(crate) fn with_warnings(actor: &Actor) -> TokenStream {
     let block = ItemImpl { generics: actor.own_generics(), ..actor.block.clone() };
     let warnings = warnings(actor);
-    quote!(#block #warnings)
+    let hidden = crate::hidden::warnings(actor);
+    let shared_self = crate::shared_self::checks(actor);
+    quote!(#shared_self #hidden #block #warnings)
 }
 
 fn warnings(actor: &Actor) -> Option<TokenStream> {

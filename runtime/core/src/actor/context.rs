@@ -1,6 +1,7 @@
 //! The context through which a handler does anything other than change the actor's state.
 
 mod common;
+mod then;
 
 use std::any::Any;
 use std::fmt;
@@ -12,6 +13,7 @@ use std::time::Duration;
 pub(crate) use common::Common;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+pub(crate) use then::Continuation;
 
 use crate::actor::Actor;
 use crate::actor::info::{Event, Info, MonitorRef, NodeEvent};
@@ -41,7 +43,7 @@ use crate::reason::ExitReason;
 /// | stop this actor | [`stop`](Self::stop) |
 /// | learn of another actor's exit | [`monitor`](Self::monitor), [`link`](Self::link) |
 /// | do something later | [`send_after`](Self::send_after), [`send_every`](Self::send_every) |
-/// | run slow work without blocking the mailbox | [`task`](Self::task), [`task_blocking`](Self::task_blocking) |
+/// | run slow work without blocking the mailbox | [`then`](Self::then), [`task`](Self::task), [`task_blocking`](Self::task_blocking) |
 /// | pass state to the next instance | [`set_local_restart_state`](Self::set_local_restart_state), [`hand_on`](Self::hand_on) |
 ///
 /// # Examples
@@ -96,7 +98,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// Messages that it has not begun start the key's next instance, which handles them.
     ///
-    /// If its tasks or timers still owe replies, the actor keeps running until they have sent them, for at most the `shutdown`
+    /// If its tasks or timers still owe replies, or a [`Cx::then`] is under way, the actor first finishes those, for at most the `shutdown`
     /// time of its keyed actor type.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub fn passivate(&self) {
@@ -374,7 +376,8 @@ impl<A: Actor> Cx<A> {
     ///
     /// The actor polls the stream itself, one item at a time and in turn with its messages, so a slow actor applies
     /// backpressure to the stream. The end of the stream, or a panic in it, arrives as a
-    /// [`TaskDone<()>`](crate::TaskDone). [`Cx::cancel_task`] drops the stream, and so does the actor's exit. Unlike a
+    /// [`TaskDone<()>`](crate::TaskDone). The actor keeps running, and a warning is logged if no method takes that event.
+    /// [`Cx::cancel_task`] drops the stream, and so does the actor's exit. Unlike a
     /// task, a stream does not keep a keyed actor from being passivated, unless the actor owes a deferred reply.
     ///
     /// A busy actor takes about as many items as messages, but at most 64 for each pass through its mailbox.

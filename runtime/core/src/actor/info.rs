@@ -88,10 +88,16 @@ struct Inner {
     content: Content,
     /// The trace context of the message whose handler caused this event, if traces are enabled.
     follows: Option<Box<TraceContext>>,
-    /// Whether the event was created with [`Info::failure`].
-    is_failure: bool,
-    /// Whether the event is the first item of a stream. All items of a stream have one type, so one warning covers them.
-    is_first_item: bool,
+    concern: Option<Concern>,
+}
+
+/// Why a warning is logged if the actor has no handler for an event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Concern {
+    Failure,
+    /// All items of a stream have one type, so one warning covers them.
+    FirstItem,
+    EndOfStream,
 }
 
 enum Content {
@@ -134,7 +140,7 @@ impl Info {
     /// Wraps an event that reports a failure.
     pub(crate) fn failure(event: impl Event) -> Self {
         let mut info = Self::new(event);
-        info.0.is_failure = true;
+        info.0.concern = Some(Concern::Failure);
         info
     }
 
@@ -142,13 +148,22 @@ impl Info {
     #[cfg(feature = "streams")]
     pub(crate) fn item(item: impl Event, is_first: bool) -> Self {
         let mut info = Self::new(item);
-        info.0.is_first_item = is_first;
+        info.0.concern = is_first.then_some(Concern::FirstItem);
+        info
+    }
+
+    /// Wraps the end of a stream.
+    #[cfg(feature = "streams")]
+    pub(crate) fn end_of_stream(done: TaskDone<()>) -> Self {
+        let concern = if done.result.is_ok() { Concern::EndOfStream } else { Concern::Failure };
+        let mut info = Self::new(done);
+        info.0.concern = Some(concern);
         info
     }
 
     fn of(content: Content) -> Self {
         let follows = TraceContext::current().map(Box::new);
-        Self(Box::new(Inner { content, follows, is_failure: false, is_first_item: false }))
+        Self(Box::new(Inner { content, follows, concern: None }))
     }
 
     /// Whether the event reports the failure of something on which the actor relies.
@@ -158,7 +173,7 @@ impl Info {
             Content::Other(_) => self.get::<Exit>().map(|exit| &exit.reason),
         };
         let is_bad = |reason| !matches!(reason, &ExitReason::Normal | &ExitReason::Shutdown);
-        self.0.is_failure || reason.is_some_and(is_bad)
+        self.0.concern == Some(Concern::Failure) || reason.is_some_and(is_bad)
     }
 
     /// Returns the trace context of the message whose handler caused this event, if it is known.
@@ -226,7 +241,7 @@ impl fmt::Debug for Info {
 }
 
 /// Logs an event for which the actor has no handler. An event that reports a failure is logged as a warning, because
-/// the actor will not notice that failure. So is the first item of a stream.
+/// the actor will not notice that failure. So are the first item and the end of a stream.
 /// The macro calls this if no `#[info]` method takes the event.
 #[doc(hidden)]
 pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
@@ -234,12 +249,16 @@ pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
 }
 
 fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
+    // Subscriptions end when their node stops.
+    let expects_ends = node.is_leaving() || node.is_closing();
     let node = node.name();
     let event = info.type_name();
     if info.reports_failure() {
         tracing::warn!(%node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
-    } else if info.0.is_first_item {
+    } else if info.0.concern == Some(Concern::FirstItem) {
         tracing::warn!(%node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
+    } else if info.0.concern == Some(Concern::EndOfStream) && !expects_ends {
+        tracing::warn!(%node, %pid, "a stream has ended, and its actor keeps running without it: add an #[info] method for `TaskDone<()>`, which may call `cx.stop` or open the stream again");
     } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");
     }

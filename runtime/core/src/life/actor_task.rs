@@ -7,7 +7,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use crate::actor::context::{Common, Cx};
+use crate::actor::context::{Common, Continuation, Cx};
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
@@ -254,6 +254,9 @@ fn serve<'a, A: Actor>(
                     Next::Item(Item::Traced(traced)) => {
                         let handler = actor.handle(traced.1, taken.cx);
                         trace::within::<A, _>(traced.0, counter.cell.core(), handler).await?;
+                    }
+                    Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
+                        Continuation::run(info, actor, taken.cx)?;
                     }
                     Next::Item(Item::Info(info)) if trace::is_wanted_for::<A>(&info) => {
                         let trace = trace::of_event(counter.node, info.follows());

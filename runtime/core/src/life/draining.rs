@@ -33,7 +33,7 @@ pub(crate) const SKIP_CHILDREN: ExitReason = ExitReason::Normal;
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum DrainMarker {
     /// A [round](super::quiet) waits until the channel closes.
     Round { watch: Weak<Watch>, _open: mpsc::Sender<Infallible> },
@@ -68,6 +68,10 @@ pub(crate) struct PendingReplies(OnceLock<(Arc<Self>, DrainMarker)>);
 pub(crate) struct DeferredReplies {
     pub(crate) calls: Owed,
     pub(crate) streams: Owed,
+    /// The closures of `Cx::then` that have not run yet. They need no open mailbox, so the actor does not settle for them.
+    pub(crate) continuations: Owed,
+    /// Whether the actor is draining, and has had only continuations left.
+    pub(crate) awaits_continuations: bool,
     open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::handover::LentSlot;
 use super::placement::Placement;
 use crate::actor::{Actor, Spawnable};
+use crate::diagnostics::CloneAndSync;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::lazy::LazyBox;
@@ -87,7 +88,7 @@ pub struct ChildSpec {
 #[must_use]
 pub fn spec<A: Actor>(args: A::Args) -> ChildSpec
 where
-    A::Args: Clone + Sync,
+    A::Args: CloneAndSync,
 {
     ChildSpec::of::<A>(None, move |child_start| child_start.node.spawn::<A>(args.clone()))
 }

@@ -12,6 +12,7 @@ use super::{StartChildError, Supervisor, is_supervisor, longest_shutdown_time, s
 use crate::actor::Actor;
 use crate::actor::context::Cx;
 use crate::bond::signal::Signal;
+use crate::diagnostics::CloneAndSync;
 use crate::life::activity::Activity;
 use crate::life::draining::SKIP_PENDING_REPLIES;
 use crate::life::unit::Drained;
@@ -51,7 +52,7 @@ impl<A: Actor> Cx<A> {
     ///
     #[cfg_attr(not(doctest), doc = include_str!("../examples/child.md"))]
     #[doc(alias("owned child", "actorOf", "spawn_linked"))]
-    pub async fn child<B: Referable<Args: Clone + Sync>>(
+    pub async fn child<B: Referable<Args: CloneAndSync>>(
         &mut self,
         args: B::Args,
         with: impl FnOnce(ChildSpec) -> ChildSpec,

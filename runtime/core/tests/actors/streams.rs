@@ -100,6 +100,11 @@ impl Feed {
         }
     }
 
+    #[cast]
+    fn broadcast(&mut self, number: u32) {
+        self.kept.retain(|out| out.try_send(number).is_ok());
+    }
+
     #[call]
     fn ping(&self) {}
 
@@ -293,6 +298,46 @@ async fn a_small_batch_waits_for_room_in_a_full_lane() {
     timeout(Duration::from_secs(10), stream.next()).await.unwrap_err();
     bridge.set_congested(&it.host, false);
     assert_eq!(all(stream).await, [Ok(vec![0]), Ok(vec![1])]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broadcast_skips_a_slow_reader_and_keeps_one_that_follows_its_bursts() {
+    for is_remote in [false, true] {
+        let nodes = setup(is_remote).await;
+        let slow = nodes.feed.keep().await.unwrap();
+        let mut quick = nodes.feed.keep().await.unwrap();
+        for burst in [0..600, 600..1200] {
+            burst.clone().for_each(|number| nodes.feed.broadcast(number).unwrap());
+            for number in burst {
+                assert_eq!(quick.next().await, Some(Ok(number)));
+            }
+        }
+
+        let end = Err(StreamError::Failed(SendItemError::Full.to_string()));
+        assert_eq!(all(slow).await, Vec::from_iter((0..1024).map(Ok).chain([end])));
+    }
+}
+
+/// Has no handler for the end of its stream.
+struct Unaware;
+
+#[actor(crate = starlings_runtime)]
+impl Unaware {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.stream(ItemStream::<u32>::from_iter([]));
+        cx.task(async {});
+        Self
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_unhandled_end_of_a_stream_causes_a_warning_and_that_of_a_task_does_not() {
+    let log = Log::default();
+    let _listening = log.listen();
+    node("a@h").spawn::<Unaware>(()).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    let lines = lines_containing(&log, "WARN");
+    assert!(matches!(&lines[..], [line] if line.contains("a stream has ended")), "{lines:#?}");
 }
 
 /// Has no handler for `Result<u32, StreamError>`.

@@ -24,6 +24,18 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
             ::core::option::Option::Some(::std::boxed::Box::new(#durable::generated::Codec::of::<Self>()))
         }
 
+        fn __starlings_turn(
+            &mut self,
+            #cx: &mut #rt::Cx<Self>,
+            __starlings_run: impl ::core::ops::FnOnce(&mut Self, &mut #rt::Cx<Self>) -> #rt::Result<()>,
+        ) -> #rt::Result<()> {
+            let __starlings_turn = #rt::service::HoldingEffects::begin();
+            __starlings_run(self, #cx).unwrap_or_else(|__starlings_error| #rt::service::refuse_commit(&__starlings_error));
+            let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::None);
+            let _ = #durable::generated::end_turn(__starlings_turn, self, #cx, true, __starlings_receipt);
+            ::core::result::Result::Ok(())
+        }
+
         fn host_task(
             __starlings_node: &#rt::Node,
             __starlings_kind: &str,

@@ -118,7 +118,7 @@ impl Streams {
             node.platform().note_exit(cell.core().type_name(), reason);
         }
         streams.remove(&task);
-        Some(Info::new(TaskDone { task, result }))
+        Some(Info::end_of_stream(TaskDone { task, result }))
     }
 }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 use super::flow::Flow;
@@ -32,6 +33,9 @@ use crate::remote::wire;
 
 /// How many items may wait for a reader on the same node. Their size is unknown, so they are few.
 const LOCAL_ITEMS_MAX: usize = 16;
+
+/// The same limit for `try_send`. An actor can handle about this many messages before a reader on its thread gets a turn.
+const LOCAL_BURST_MAX: usize = 1024;
 
 /// The sending side of a streaming call: the parameter of a `#[call(stream)]` method.
 ///
@@ -64,7 +68,7 @@ enum Sink<T> {
     Remote { source: Arc<Source>, encode: Encode<T>, scratch: Mutex<Envelope> },
 }
 
-/// Why an item was not sent. Later items will fail too.
+/// Why an item was not sent. Later items will fail too, except after `Full`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendItemError {
@@ -74,6 +78,9 @@ pub enum SendItemError {
     /// The item cannot be encoded for the reader's node. The stream has failed with the same text.
     #[error("cannot send an item of the stream: {}", Escaped(.0))]
     BadMessage(String),
+    /// The reader is too far behind for [`Items::try_send`]. The stream stays open.
+    #[error("the reader of the stream is too slow")]
+    Full,
 }
 
 /// Ends a stream when its [`Items`] and its [`OpenStream`] are both gone, unless it has failed before. Waiting for both lets
@@ -83,6 +90,8 @@ struct Ending {
     actor: Arc<dyn AnyCell>,
     gate: Option<Arc<dyn Gate>>,
     is_finished: AtomicBool,
+    /// Whether the latest `try_send` found no room.
+    was_full: AtomicBool,
     flow: Arc<Flow>,
 }
 
@@ -116,7 +125,7 @@ impl<A: Actor> Cx<A> {
                 (sink, Rest::Exported(export), Box::new(move |end| ended.end(end)))
             } else {
                 let ((sender, items), (ended, end)) =
-                    (mpsc::channel(LOCAL_ITEMS_MAX), oneshot::channel());
+                    (mpsc::channel(LOCAL_BURST_MAX), oneshot::channel());
                 let owed = Arc::new(Mutex::new(Some(owed)));
                 let released = Arc::downgrade(&owed);
                 let notify = move |end| {
@@ -127,7 +136,14 @@ impl<A: Actor> Cx<A> {
             };
         reply.send(ItemStream::of(rest));
         let (end, actor, gate) = (Mutex::new(Some(end)), self.cell(), self.any_gate());
-        let ending = Arc::new(Ending { end, actor, gate, is_finished: false.into(), flow });
+        let ending = Arc::new(Ending {
+            end,
+            actor,
+            gate,
+            is_finished: false.into(),
+            was_full: false.into(),
+            flow,
+        });
         let items = Items { sink, ending: Arc::clone(&ending) };
         (items, OpenStream { ending, has_method_returned: false })
     }
@@ -140,7 +156,7 @@ impl<T> Items<T> {
     /// of at most 1,024 items or about 256 KiB each. There is no time limit, so a reader that neither reads nor leaves keeps the sender waiting.
     ///
     /// # Errors
-    /// Any [`SendItemError`]; stop sending then.
+    /// `Closed` or `BadMessage`; stop sending then.
     ///
     /// # Cancel safety
     /// If the future is dropped early, the item is not sent.
@@ -149,13 +165,59 @@ impl<T> Items<T> {
             tokio::task::yield_now().await;
         }
         self.ending.flow.note_item();
-        let (source, encode, scratch) = match &self.sink {
-            Sink::Local(items) => return items.send(item).await.map_err(|_| SendItemError::Closed),
-            Sink::Remote { source, encode, scratch } => (source, encode, scratch),
+        match &self.sink {
+            Sink::Local(items) => {
+                // Reserving the room for bursts too makes this wait until fewer than `LOCAL_ITEMS_MAX` items are queued.
+                let spare = LOCAL_BURST_MAX - LOCAL_ITEMS_MAX;
+                let count = if items.capacity() > spare { 1 } else { spare + 1 };
+                let permit =
+                    items.reserve_many(count).await.ok().and_then(|mut permits| permits.next());
+                permit.ok_or(SendItemError::Closed)?.send(item);
+                Ok(())
+            }
+            Sink::Remote { source, encode, scratch } => {
+                source.wait_for_room().await?;
+                self.push_remote(&item, source, *encode, scratch)
+            }
+        }
+    }
+
+    /// Sends an item without waiting, so that one slow reader cannot hold up a broadcast.
+    ///
+    /// A reader may be 1,024 items behind, which lets it survive a burst. For one on another node, the limit is also about 256 KiB.
+    ///
+    /// # Errors
+    /// `Full` if the reader is further behind, or a [`send`](Self::send) is waiting for it. The item is dropped, and the stream stays
+    /// open. If you drop this value then, the reader's last item is an error which says that it was too slow. After any other
+    /// [`SendItemError`], stop sending.
+    #[doc(alias = "broadcast")]
+    pub fn try_send(&self, item: T) -> Result<(), SendItemError> {
+        let sent = match &self.sink {
+            Sink::Local(items) => items.try_send(item).map_err(|error| match error {
+                TrySendError::Full(_) => SendItemError::Full,
+                TrySendError::Closed(_) => SendItemError::Closed,
+            }),
+            Sink::Remote { source, encode, scratch } => {
+                source.check_room().and_then(|()| self.push_remote(&item, source, *encode, scratch))
+            }
         };
-        source.wait_for_room().await?;
+
+        self.ending.was_full.store(sent == Err(SendItemError::Full), Ordering::Relaxed);
+        if sent.is_ok() {
+            self.ending.flow.note_item();
+        }
+        sent
+    }
+
+    fn push_remote(
+        &self,
+        item: &T,
+        source: &Source,
+        encode: Encode<T>,
+        scratch: &Mutex<Envelope>,
+    ) -> Result<(), SendItemError> {
         let scratch = &mut *scratch.lock();
-        let encoded = wire::encoded(|| encode(&item, scratch));
+        let encoded = wire::encoded(|| encode(item, scratch));
         let sent = encoded.map(|()| source.push(scratch)).map_err(|error| {
             let why = scratch.take_refusal(&error);
             self.ending.end(Err(CallError::BadMessage(why.clone()).into()));
@@ -221,6 +283,10 @@ impl Ending {
         if is_terminating || self.actor.core().is_doomed() {
             return self.end_at_exit();
         }
+        if self.was_full.load(Ordering::Relaxed) {
+            return self.end(Err(StreamError::Failed(SendItemError::Full.to_string())));
+        }
+
         let why = "the sender dropped its `Items` without finishing the stream: call `finish` after the last item, or take `&Items` in a method that sends the items itself";
         self.end(Err(StreamError::Failed(why.to_owned())));
     }

@@ -69,6 +69,16 @@ struct Buffer {
     _owed: Option<Reply<()>>,
 }
 
+impl Buffer {
+    /// Returns `None` while the buffer is full.
+    fn room(&self) -> Option<Result<(), SendItemError>> {
+        if self.is_closed || self.end.is_some() {
+            return Some(Err(SendItemError::Closed));
+        }
+        (self.len < BATCH_LEN_MAX && self.bytes.len() < BATCH_BYTES_MAX).then_some(Ok(()))
+    }
+}
+
 impl Source {
     pub(super) fn open(call: &RemoteCall, owed: Reply<()>) -> (Arc<Self>, Export) {
         let (peer, id) = (Arc::clone(call.peer()), call.number());
@@ -85,13 +95,11 @@ impl Source {
 
     pub(super) async fn wait_for_room(&self) -> Result<(), SendItemError> {
         tokio::task::coop::consume_budget().await;
-        let room = |buffer: &Buffer| {
-            if buffer.is_closed || buffer.end.is_some() {
-                return Some(Err(SendItemError::Closed));
-            }
-            (buffer.len < BATCH_LEN_MAX && buffer.bytes.len() < BATCH_BYTES_MAX).then_some(Ok(()))
-        };
-        self.until(room).await
+        self.until(Buffer::room).await
+    }
+
+    pub(super) fn check_room(&self) -> Result<(), SendItemError> {
+        self.buffer.lock().room().unwrap_or(Err(SendItemError::Full))
     }
 
     pub(super) async fn closed(&self) {

@@ -7,6 +7,7 @@ use crate::actor::info::Info;
 use crate::actor::timing::ActorTimers;
 use crate::life::activity::Activity;
 use crate::life::cell::ActorRecord;
+use crate::life::core::Core;
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
 use crate::life::handoff::Handoff;
 use crate::life::quiet::Scope;
@@ -58,9 +59,8 @@ impl Common {
                 extras.handoff.as_ref().is_some_and(|handoff| handoff.is_settling());
         }
         if !self.awaits_replies() {
-            let reason = self.handoff().and_then(Handoff::drain_reason);
             cell.core().note_closing();
-            cell.mailbox().drain(reason.unwrap_or(ExitReason::Shutdown));
+            self.exit_after_continuations(cell);
             if let Some(handoff) = self.handoff() {
                 handoff.end_settling(&self.node);
             }
@@ -74,6 +74,37 @@ impl Common {
             }
         }
         None
+    }
+
+    /// Shuts the mailbox, and lets the actor exit once it has neither messages nor continuations.
+    fn exit_after_continuations(&mut self, cell: &dyn ActorRecord) {
+        if cell.mailbox().shut() {
+            // The messages that arrived while the actor settled may start continuations.
+            cell.mailbox().push_info(Info::new(CheckDrained));
+        } else if self.has_continuations()
+            && let Some(cell) = self.node.cell(cell.core().pid().serial())
+        {
+            let owed = self.deferred();
+            owed.awaits_continuations = true;
+            owed.continuations.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+        } else {
+            let reason = self.handoff().and_then(Handoff::drain_reason);
+            cell.mailbox().drain(reason.unwrap_or(ExitReason::Shutdown));
+        }
+    }
+
+    pub(super) fn has_continuations(&self) -> bool {
+        self.owed().is_some_and(|owed| owed.continuations.has_any())
+    }
+
+    /// Warns if the actor exits with continuations for which a drain has waited.
+    pub(super) fn log_cut_off(&self, core: &Core) {
+        let has_waited = |owed: &DeferredReplies| owed.is_awaited || owed.awaits_continuations;
+        if self.has_continuations()
+            && (self.owed().is_some_and(has_waited) || self.node.is_draining())
+        {
+            tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped before its `cx.then` had finished: allow more time for the stop, or run endless work with `cx.task`");
+        }
     }
 
     /// Holds back a due timer if a drain asks for that, and no caller or reader may be waiting for the timer.
@@ -98,6 +129,10 @@ impl Common {
         let has_streams = self.has_working_streams() && watch.scope != Scope::Owner;
         if has_streams || (self.has_tasks() && cell.fill().postponed > 0) {
             watch.note_waiting_work();
+        }
+
+        if self.has_continuations() {
+            self.deferred().continuations.keep(marker.clone());
         }
 
         let may_reply = watch.scope == Scope::Node || self.has_tasks_or_timers();

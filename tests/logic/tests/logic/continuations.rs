@@ -1,0 +1,206 @@
+//! `cx.then` continues on an actor's state, and every planned stop waits for it.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+
+use serde::{Deserialize, Serialize};
+use starlings::prelude::*;
+use starlings_fixtures::{ms, secs};
+use tokio::time::{Instant, sleep};
+
+type Steps = Arc<AtomicU32>;
+
+struct Config {
+    version: u64,
+    steps: Steps,
+    is_working: bool,
+}
+
+#[actor(name = "test.config", spawnable = false)]
+impl Config {
+    fn init(steps: Steps) -> Self {
+        Self { version: 0, steps, is_working: false }
+    }
+
+    #[call]
+    fn write(&self, version: u64, reply: Reply<u64>, cx: &mut Cx<Self>) {
+        let store = async move {
+            sleep(ms(100)).await;
+            assert_ne!(version, 0, "on purpose");
+            version
+        };
+        cx.then(store, |config, version, _| {
+            config.version = version;
+            reply.send(version);
+            Ok(())
+        });
+    }
+
+    #[call]
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Takes the steps one after another, each in 100 ms.
+    #[cast]
+    fn work(&mut self, count: u32, cx: &mut Cx<Self>) {
+        self.is_working = count > 0;
+        if self.is_working {
+            cx.then(sleep(ms(100)), move |config, (), cx| {
+                config.steps.fetch_add(1, SeqCst);
+                config.work(count - 1, cx);
+                Ok(())
+            });
+        }
+    }
+
+    fn is_free(&self) -> bool {
+        !self.is_working
+    }
+
+    #[cast(when = is_free)]
+    fn work_next(&mut self, count: u32, cx: &mut Cx<Self>) {
+        self.work(count, cx);
+    }
+
+    #[cast]
+    fn fail(&self, cx: &mut Cx<Self>) {
+        cx.then(async {}, |_, (), _| Err(ExitReason::error("refused")));
+    }
+
+    #[cast]
+    fn hang(&self, cancels: bool, cx: &mut Cx<Self>) {
+        let task = cx.then(pending(), |_, (), _| Ok(()));
+        if cancels {
+            cx.cancel_task(task);
+        }
+    }
+
+    #[cast]
+    fn rest(&self, cx: &mut Cx<Self>) {
+        cx.passivate();
+    }
+
+    #[call]
+    async fn add_child(&self, cx: &mut Cx<Self>) -> Pid<Self> {
+        let child = spec::<Self>(Arc::clone(&self.steps));
+        let child = cx.start_child(child).await.unwrap();
+        cx.node().pid(&child)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_continuation_changes_the_state_and_the_actor_serves_meanwhile() {
+    let config = Node::local().await.unwrap().spawn::<Config>(Steps::default()).await.unwrap();
+    let written = config.write(7).send();
+    assert_eq!(config.version().await, Ok(0));
+    assert_eq!(written.await, Ok(7));
+    assert_eq!(config.version().await, Ok(7));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_of_the_future_or_an_error_of_the_closure_is_the_exit_reason() {
+    let node = Node::local().await.unwrap();
+    let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+    let answer = config.write(0).await;
+    assert!(matches!(answer, Err(CallError::Down(ExitReason::Panic { .. }))), "{answer:?}");
+
+    let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+    let down = node.monitor(&config);
+    config.fail().unwrap();
+    assert_eq!(down.await.reason, ExitReason::error("refused"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn drains_finish_chained_and_postponed_continuations() {
+    for stopped in ["actor", "owner", "node"] {
+        let node = Node::builder("a@h").drain_within(secs(20)).start().await.unwrap();
+        let steps = Steps::default();
+        let root = node.spawn::<Config>(Arc::clone(&steps)).await.unwrap();
+        let config =
+            if stopped == "owner" { root.add_child().await.unwrap() } else { root.clone() };
+        config.work(2).unwrap();
+        config.work_next(8).unwrap();
+        config.hang(true).unwrap();
+
+        let began = Instant::now();
+        if stopped == "node" {
+            node.shutdown().await;
+        } else {
+            node.drain(&root, secs(20)).await;
+        }
+        assert_eq!(steps.load(SeqCst), 10, "{stopped}");
+        assert!(began.elapsed() < secs(2), "{stopped}: {:?}", began.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endless_future_is_cut_off_in_time_for_terminate() {
+    let node = Node::local().await.unwrap();
+    let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+    config.hang(false).unwrap();
+    assert_eq!(node.drain(&config, secs(1)).await, ExitReason::Shutdown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_keyed_actor_finishes_its_continuations_before_it_exits() {
+    for cause in ["idle", "passivate", "handoff"] {
+        let node = Node::local().await.unwrap();
+        let steps = Steps::default();
+        let shared = Arc::clone(&steps);
+        let kind = Keyed::<Config>::by(move |_| Arc::clone(&shared)).idle(ms(50));
+        let top =
+            Supervisor::one_for_one().child(kind.into_child("configs")).start(&node).await.unwrap();
+        let config = node.keyed::<Config>("configs").get("a").pid().await.unwrap();
+        let down = node.monitor(&config);
+
+        config.work(10).unwrap();
+        match cause {
+            "passivate" => config.rest().unwrap(),
+            "handoff" => node.stop(&top, ExitReason::Shutdown),
+            _ => {}
+        }
+        down.await;
+        assert_eq!(steps.load(SeqCst), 10, "{cause}");
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Wallet(u64);
+
+#[actor(name = "test.continued_wallet", durable = Strict)]
+impl Wallet {
+    #[call]
+    fn add(&mut self, amount: u64, commits: bool, cx: &mut Cx<Self>) -> Result<(), String> {
+        cx.then(async move { amount }, |wallet, amount, _| {
+            wallet.0 += amount;
+            if wallet.0 > 10 { Err(ExitReason::error("over the limit")) } else { Ok(()) }
+        });
+        if commits { Ok(()) } else { Err("declined".to_owned()) }
+    }
+
+    #[call]
+    fn balance(&self) -> u64 {
+        self.0
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_continuation_of_a_durable_actor_is_a_transaction_that_follows_a_commit() {
+    let node = Node::local().await.unwrap();
+    let wallets = Keyed::<Wallet>::default().into_child("wallets");
+    Supervisor::one_for_one().child(wallets).start(&node).await.unwrap();
+    let wallet = node.keyed::<Wallet>("wallets").get("a");
+    let first = wallet.pid().await.unwrap();
+
+    wallet.add(1, false).await.unwrap().unwrap_err();
+    wallet.add(20, true).await.unwrap().unwrap();
+    wallet.add(4, true).await.unwrap().unwrap();
+    sleep(secs(1)).await;
+    assert_eq!(first.balance().await, Ok(4));
+
+    node.kill(&first);
+    node.monitor(&first).await;
+    assert_eq!(wallet.balance().await.unwrap(), 4);
+}
