@@ -260,12 +260,8 @@ fn serve<'a, A: Actor>(
                     }
                     Next::Item(Item::Info(info)) if trace::is_wanted_for::<A>(&info) => {
                         let trace = trace::of_event(counter.node, info.follows());
-                        trace::within::<A, _>(
-                            trace,
-                            counter.cell.core(),
-                            actor.info(info, taken.cx),
-                        )
-                        .await?;
+                        let handler = actor.info(info, taken.cx);
+                        trace::within::<A, _>(trace, counter.cell.core(), handler).await?;
                     }
                     Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
                     Next::Nothing => {}
