@@ -29,7 +29,10 @@ impl Names {
         group_locator(node, scope).unwrap_or_else(|| Self::in_scope(node, scope).locator())
     }
 
-    fn locator(&self) -> Arc<dyn Locator> {
+    /// Returns the locator of this scope.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn locator(&self) -> Arc<dyn Locator> {
         Arc::new(NameLocator(self.clone()))
     }
 
