@@ -22,14 +22,11 @@ impl<T: Clone + Sync> CloneAndSync for T {}
     message = "pass a `Pid` instead of this `Ref`: `.pid().await?` returns that of the current instance",
     label = "a `Ref` may reach many instances, but this operation applies to one"
 )]
-pub trait IsPid {}
+pub trait NeverImplemented {}
 
 #[doc(hidden)]
-impl<A: Referable> AsRef<AnyPid> for Ref<A>
-where
-    Self: IsPid,
-{
+impl<A: Referable + NeverImplemented> AsRef<AnyPid> for Ref<A> {
     fn as_ref(&self) -> &AnyPid {
-        unreachable!("no type implements `IsPid`")
+        unreachable!("the bound never holds")
     }
 }

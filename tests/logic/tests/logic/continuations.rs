@@ -149,20 +149,20 @@ async fn a_keyed_actor_finishes_its_continuations_before_it_exits() {
         let node = Node::local().await.unwrap();
         let steps = Steps::default();
         let shared = Arc::clone(&steps);
-        let kind = Keyed::<Config>::by(move |_| Arc::clone(&shared)).idle(ms(50));
+        let kind = Keyed::<Config>::by(move |_| Arc::clone(&shared)).idle(secs(1));
         let top =
             Supervisor::one_for_one().child(kind.into_child("configs")).start(&node).await.unwrap();
         let config = node.keyed::<Config>("configs").get("a").pid().await.unwrap();
         let down = node.monitor(&config);
 
-        config.work(10).unwrap();
+        config.work(30).unwrap();
         match cause {
             "passivate" => config.rest().unwrap(),
             "handoff" => node.stop(&top, ExitReason::Shutdown),
             _ => {}
         }
         down.await;
-        assert_eq!(steps.load(SeqCst), 10, "{cause}");
+        assert_eq!(steps.load(SeqCst), 30, "{cause}");
     }
 }
 

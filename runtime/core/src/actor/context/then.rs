@@ -33,7 +33,8 @@ impl<A: Actor> Cx<A> {
     /// in which their futures finish. An error from `resume`, or a panic in either part, makes the actor exit.
     ///
     /// A drain, a handoff and a passivation wait for work that has begun, within their time limits, so use [`Cx::task`] for work
-    /// that may never end. The mailbox may be closed by then, so the future should not depend on a call to this actor.
+    /// that may never end. The mailbox may be closed by then, so calls to this actor fail or wait for its successor: the
+    /// future must not depend on one. Work that is cut off by the time limit is logged.
     /// Any other exit, or [`Cx::cancel_task`], drops the future and the closure.
     ///
     /// In a durable actor, the future starts after the handler's commit. `resume` is a transaction of its own, which its error
