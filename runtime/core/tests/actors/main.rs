@@ -51,6 +51,7 @@ mod own_thread;
 mod panics;
 mod peer_limits;
 mod phases;
+mod pid_refs;
 mod pids;
 mod planned_child;
 mod puppet;

@@ -1,5 +1,6 @@
 //! The kinds of address, and how the worker is started behind each.
 
+use starlings::groups::Pick;
 use starlings::prelude::*;
 use starlings::supervision::{Backoff, Shutdown};
 use starlings_fixtures::{DEADLINE, ms, secs, supervise};
@@ -21,6 +22,9 @@ pub(crate) enum Address {
     OwnedChild,
     ClusterName,
     Key,
+    RefToPid,
+    /// A process group with one member. In a move, a second joins and the first drains.
+    Group,
 }
 
 /// A worker that has been started on the home node.
@@ -62,14 +66,21 @@ impl Address {
         Self::OwnedChild,
         Self::ClusterName,
         Self::Key,
+        Self::RefToPid,
+        Self::Group,
     ];
 
     pub(crate) fn node_names(self) -> &'static [&'static str] {
         match self {
             Self::LocalName | Self::Child | Self::OwnedChild => &["home"],
-            Self::Pid | Self::PlacedChild => &["home", "other"],
+            Self::Pid | Self::RefToPid | Self::Group | Self::PlacedChild => &["home", "other"],
             Self::ClusterName | Self::Key => &["home", "other", "third"],
         }
+    }
+
+    /// Whether the address ends with its first instance.
+    pub(crate) fn is_fixed(self) -> bool {
+        matches!(self, Self::Pid | Self::RefToPid)
     }
 
     /// Whether an instance passes its mailbox on to the next one, which may run on another node.
@@ -91,6 +102,20 @@ impl Deployment {
                     to: Target::Pid(from.pid(pid.any())),
                 };
                 Self { routes: nodes.0.iter().map(route).collect(), supervisor: None }
+            }
+            Address::RefToPid => {
+                let owner =
+                    home.spawn::<Worker>(()).timeout(DEADLINE).stop_on_drop().await.unwrap();
+                let pid = nodes.other().pid::<Worker>(owner.pid().await.unwrap().any());
+                let routes = vec![route(home, owner), route(nodes.other(), Ref::to(pid))];
+                Self { routes, supervisor: None }
+            }
+            Address::Group => {
+                let routes = nodes
+                    .0
+                    .iter()
+                    .map(|from| route(from, from.groups().get(NAME, Pick::LeastBusy)));
+                Self::supervised(case, home, movable(case), routes.collect()).await
             }
             Address::LocalName => {
                 let routes = vec![route(home, home.get(NAME))];
@@ -139,7 +164,7 @@ impl Deployment {
     }
 }
 
-/// Lets a further node run the singleton or the key.
+/// Lets a further node run the singleton, the key or a member.
 pub(crate) async fn add_standby(case: Case, node: &Node) {
     supervise(node, movable(case)).await;
 }
@@ -149,6 +174,8 @@ fn movable(case: Case) -> ChildSpec {
         // A single shard is never rebalanced, so the key moves only when an event moves it.
         let limit = case.clock.step_limit();
         Keyed::<Worker>::by(|_| ()).shards(1).start_timeout(limit).shutdown(limit).into_child(NAME)
+    } else if case.address == Address::Group {
+        with_options(case, spec::<Worker>(())).group(NAME)
     } else {
         with_options(case, spec::<Worker>(())).cluster_name(NAME)
     }

@@ -78,8 +78,7 @@ impl Case {
 
     /// Whether no instance follows the first.
     pub(crate) fn is_final(self) -> bool {
-        self.event.ends_supervision()
-            || (self.address == Address::Pid && self.event == Event::Crash)
+        self.event.ends_supervision() || (self.address.is_fixed() && self.event == Event::Crash)
     }
 
     /// The timeout of an ordinary call. It outlasts every event after which the worker returns.
@@ -145,7 +144,7 @@ impl Run<'_> {
         let is_possible =
             address.passes_mailbox_on() && !self.case.is_final() && clock == Clock::Virtual;
         let is_wanted = event == Event::Move || (is_possible && self.random.below(2) == 0);
-        if !is_wanted {
+        if !is_wanted || address == Address::Group {
             return Ok(());
         }
 

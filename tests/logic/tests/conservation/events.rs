@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, ms, secs};
 use tokio::time::sleep;
 
-use crate::addresses::{Address, NAME};
+use crate::addresses::{Address, NAME, add_standby};
 use crate::case::{Clock, Run, Step, wait_until, within};
 use crate::ledger::Phase;
 use crate::worker::{ExitBy, PlannedExit, Start};
@@ -37,13 +37,12 @@ impl Event {
     pub(crate) fn applies_to(self, address: Address) -> bool {
         match self {
             Self::Nothing | Self::Crash => true,
-            Self::FailingRestart | Self::HangingRestart | Self::LongOutage => {
-                address != Address::Pid
-            }
+            Self::FailingRestart | Self::HangingRestart | Self::LongOutage => !address.is_fixed(),
             Self::Removal | Self::GivingUp => {
-                !matches!(address, Address::Pid | Address::OwnedChild | Address::Key)
+                !address.is_fixed() && !matches!(address, Address::OwnedChild | Address::Key)
             }
-            Self::Passivation | Self::Move => address.passes_mailbox_on(),
+            Self::Passivation => address.passes_mailbox_on(),
+            Self::Move => address.passes_mailbox_on() || address == Address::Group,
         }
     }
 
@@ -105,11 +104,11 @@ impl Run<'_> {
         wait_until("a restart goes wrong", || self.shared.ledger.lock().bad_starts > 0).await
     }
 
-    /// The queued casts must not wait for their expiry, unless another supervisor could take the name over.
+    /// The queued casts must not wait for their expiry, unless another supervisor could provide an instance.
     async fn expect_dead_letters(&self) -> Step {
         sleep(secs(1)).await;
         let has_letters = self.nodes.0.iter().any(|node| node.counters().read().undeliverable > 0);
-        if has_letters || self.case.address == Address::ClusterName {
+        if has_letters || matches!(self.case.address, Address::ClusterName | Address::Group) {
             return Ok(());
         }
         Err("the queued casts did not become dead letters when supervision ended".to_owned())
@@ -124,9 +123,11 @@ impl Run<'_> {
 
     async fn move_away(&mut self) -> Step {
         let (home, supervisor) = (self.nodes.home().clone(), self.supervisor());
-        let is_key = self.case.address == Address::Key;
+        let (case, other, first) = (self.case, self.nodes.other().clone(), self.first.clone());
         let moving = self.nodes.home().task(async move {
-            if is_key {
+            if case.address == Address::Group {
+                tokio::join!(home.drain(&first, DEADLINE), add_standby(case, &other));
+            } else if case.address == Address::Key {
                 home.evacuate_keys().await.unwrap();
             } else {
                 supervisor.terminate_child(NAME.into()).timeout(DEADLINE).await.unwrap().unwrap();

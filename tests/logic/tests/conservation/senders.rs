@@ -8,7 +8,7 @@ use starlings_fixtures::ms;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::addresses::{Address, Route, Target, through};
+use crate::addresses::{Route, Target, through};
 use crate::case::Case;
 use crate::ledger::{Entry, Outcome, Phase};
 use crate::pressure::Pressure;
@@ -66,22 +66,16 @@ struct Message {
 }
 
 impl Kind {
-    pub(crate) fn all_for(address: Address) -> Vec<Self> {
-        let mut kinds = vec![
-            Self::Cast,
-            Self::WaitingCast,
-            Self::HastyCast,
-            Self::Call,
-            Self::HastyCall,
-            Self::AbandonedCall,
-            Self::Stream,
-        ];
-        // A call through a `Ref` has no `send`.
-        if address == Address::Pid {
-            kinds.push(Self::SentCall);
-        }
-        kinds
-    }
+    pub(crate) const ALL: [Self; 8] = [
+        Self::Cast,
+        Self::WaitingCast,
+        Self::HastyCast,
+        Self::Call,
+        Self::HastyCall,
+        Self::AbandonedCall,
+        Self::Stream,
+        Self::SentCall,
+    ];
 
     pub(crate) fn is_cast(self) -> bool {
         matches!(self, Self::Cast | Self::WaitingCast | Self::HastyCast)
@@ -97,7 +91,7 @@ impl Senders {
     pub(crate) fn start(case: Case, shared: &Shared, routes: &[Route], random: Random) -> Self {
         let rounds = watch::Sender::new(0);
         let mut senders = Self { case, shared: shared.clone(), random, rounds, progress: vec![] };
-        let kinds = Kind::all_for(case.address);
+        let kinds = Kind::ALL.to_vec();
         for route in routes {
             for &kind in &kinds {
                 senders.add(route, vec![kind], if kind.is_cast() { 2 } else { 1 });
@@ -182,13 +176,12 @@ impl Sender {
                 let call = call(to, id, padding, self.case.patience());
                 timeout(limit, call).await.unwrap_or(Outcome::Abandoned)
             }
-            Kind::SentCall => {
-                let Target::Pid(pid) = to else { panic!("only the call of a pid has `send`") };
-                let pending = pid.echo(id, padding).timeout(limit).send();
+            Kind::SentCall => through!(to, |worker| {
+                let pending = worker.echo(id, padding).timeout(limit).send();
                 Box::pin(self.send(Kind::Cast)).await;
                 Box::pin(self.send(Kind::WaitingCast)).await;
                 of_call(id, pending.await)
-            }
+            }),
             Kind::Stream => through!(to, |worker| {
                 of_stream(id, worker.count_from(id, padding).timeout(limit).await).await
             }),

@@ -79,7 +79,8 @@ impl Verdict<'_> {
         if entry.handled_by.len() > 1 {
             return Some("were handled twice");
         }
-        let has_deadline = entry.kind != Kind::WaitingCast;
+        // A sent call is awaited only after a waiting cast.
+        let has_deadline = !matches!(entry.kind, Kind::WaitingCast | Kind::SentCall);
         if has_deadline && entry.waited > entry.timeout + self.case.clock.tolerance() {
             return Some("ended after their deadline");
         }
@@ -130,7 +131,7 @@ impl Verdict<'_> {
             // A full mailbox refuses a call at once, but through a `Ref` the call first waits behind the queued casts.
             Kind::Call | Kind::HastyCall | Kind::AbandonedCall | Kind::Stream => {
                 let is_at_once = entry.waited <= self.case.clock.tolerance();
-                is_full && (is_at_once || self.case.address != Address::Pid)
+                is_full && (is_at_once || !self.case.address.is_fixed())
             }
             Kind::SentCall => is_full,
         }
@@ -150,20 +151,29 @@ impl Verdict<'_> {
     /// Whether a cast may have found no instance.
     fn may_be_undelivered(&self, entry: &Entry) -> bool {
         let Case { address, event, .. } = self.case;
-        if address == Address::Key && event == Event::LongOutage {
+        if matches!(address, Address::Key | Address::Group) && event == Event::LongOutage {
             return !is_calm(entry);
         }
         // A pid on the actor's own node refuses the cast instead.
-        let is_local_pid = address == Address::Pid && entry.node == self.ledger.instances[0];
+        let is_local_pid = address.is_fixed() && entry.node == self.ledger.instances[0];
         self.case.is_final() && entry.sent_in != Phase::Before && !is_local_pid
     }
 
     /// Each sender's messages are handled in order, and no instance skips a cast between two messages that it handles.
     fn check_order(&self) -> Result<(), String> {
+        if self.case.address == Address::Group {
+            return Ok(());
+        }
+
         let entries = &self.ledger.entries;
         let mut latest = BTreeMap::new();
         for &id in &self.ledger.handled {
             let entry = &entries[id];
+            // The first instance may have refused this call, which was then sent again.
+            if entry.kind == Kind::SentCall && !is_calm(entry) && entry.handled_by != [0] {
+                continue;
+            }
+
             let Some(previous) = latest.insert(entry.sender, id) else { continue };
             if previous > id {
                 return Err(format!("{:?} overtook {entry:?}", entries[previous]));
@@ -203,7 +213,7 @@ impl Verdict<'_> {
         let down = self.count(|entry| is_unhandled_with(entry, "Down"));
         let unknown = self.count(|entry| has_given_up(entry) && self.may_be_discarded(entry));
         let timed_out = self.count(|entry| is_unhandled_with(entry, "Timeout"));
-        let expected_letters = if self.case.address == Address::Pid { 0 } else { undelivered };
+        let expected_letters = if self.case.address.is_fixed() { 0 } else { undelivered };
 
         let fault = if discarded + undelivered < lost + down {
             "losses were not reported"
@@ -231,7 +241,7 @@ impl Verdict<'_> {
     fn check_coverage(&self) -> Result<(), String> {
         for route in self.routes {
             let node = route.from.name();
-            for kind in Kind::all_for(self.case.address) {
+            for kind in Kind::ALL {
                 let is_example =
                     |entry: &Entry| entry.kind == kind && entry.node == *node && !is_calm(entry);
                 if !self.ledger.entries.iter().any(is_example) {

@@ -16,6 +16,7 @@ mod moves;
 mod mutual;
 mod passivation;
 mod persisted;
+mod pools;
 mod refs;
 mod setbacks;
 mod skew;

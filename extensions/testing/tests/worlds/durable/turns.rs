@@ -1,5 +1,6 @@
 //! What a handler commits, and what a rollback leaves.
 
+use starlings::groups::Pick;
 use starlings_pubsub::prelude::*;
 
 use super::*;
@@ -12,6 +13,9 @@ enum Ending {
     CastByRef,
     CallByPid,
     BadAddress,
+    SendToPid,
+    SendToGroup,
+    SentCall,
     HugeState,
     HugeMessages,
     Save,
@@ -52,6 +56,11 @@ impl Busy {
             Ending::Panic => panic!("a failure requested by the test"),
             Ending::CastByRef => assert!(to.note(1).is_err()),
             Ending::CallByPid => _ = cx.task(cx.pid().count().into_future()),
+            Ending::SendToPid => cx.send(&Ref::<Self>::to(cx.pid())).work_unasked(ending),
+            Ending::SendToGroup => {
+                cx.send(&node.groups().get::<Self>("all", Pick::Random)).work_unasked(ending)
+            }
+            Ending::SentCall => drop(Ref::<Self>::to(cx.pid()).work(ending).send()),
             Ending::BadAddress => cx.send(&account(&node, "")).deposit(1),
             Ending::HugeState => self.ballast = "x".repeat(1 << 20),
             Ending::HugeMessages => (0..7).for_each(|_| cx.send(&to).relay("x".repeat(500_000), 0)),
@@ -161,6 +170,9 @@ fn a_rollback_leaves_no_state_no_message_and_no_side_effect() {
         let busy = node.keyed::<Busy>("busy").get("k");
         busy.work(Ending::Ok).await??;
         for (ending, kind, text) in [
+            (Ending::SendToPid, "BadMessage", "must have a key or a cluster name"),
+            (Ending::SendToGroup, "BadMessage", "must have a key or a cluster name"),
+            (Ending::SentCall, "BadMessage", "cx.send(&to)"),
             (Ending::CastByRef, "BadMessage", "cx.send(&to)"),
             (Ending::CallByPid, "BadMessage", "cx.task(async move"),
             (Ending::BadAddress, "BadMessage", "bad address"),

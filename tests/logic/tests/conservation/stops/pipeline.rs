@@ -126,7 +126,8 @@ impl Pipeline<'_> {
         let child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
 
         match self.case.address {
-            Address::Pid | Address::Key => child,
+            Address::Pid | Address::RefToPid | Address::Key => child,
+            Address::Group => child.group(name),
             Address::LocalName => child.name(name),
             Address::ClusterName => child.cluster_name(name),
             Address::Child | Address::PlacedChild | Address::OwnedChild => {

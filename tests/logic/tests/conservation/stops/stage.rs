@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::actors::Items;
+use starlings::groups::Pick;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, ms};
 use tokio::time::{Instant, sleep};
@@ -130,6 +131,8 @@ impl Shared {
         let name = stage.to_string();
         match self.case.address {
             Address::Pid => None,
+            Address::RefToPid => Some(Ref::to(self.pid(from, stage))),
+            Address::Group => Some(from.groups().get(&name, Pick::RoundRobin)),
             Address::LocalName => Some(from.get(&name)),
             Address::Child | Address::PlacedChild | Address::OwnedChild => {
                 Some(self.wiring.lock().children[&stage].clone())

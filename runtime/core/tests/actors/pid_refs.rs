@@ -1,0 +1,58 @@
+//! `Ref`s to one instance, between two nodes.
+
+use starlings_runtime::{Cx, ExitReason, Items, Ref, SendItemError, actor};
+
+use crate::bridge::Bridge;
+use crate::fixture::{node, node_with};
+
+struct Holder;
+
+#[actor(name = "holder", crate = starlings_runtime)]
+impl Holder {
+    fn init(_other: Option<Ref<Self>>) -> Self {
+        Self
+    }
+
+    #[cast]
+    fn keep(&self, _other: Option<Ref<Self>>) {}
+
+    #[call]
+    fn own(&self, cx: &mut Cx<Self>) -> Ref<Self> {
+        Ref::to(cx.pid())
+    }
+
+    #[call(stream)]
+    async fn all(&self, out: &Items<Ref<Self>>, cx: &mut Cx<Self>) -> Result<(), SendItemError> {
+        out.send(Ref::to(cx.pid())).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ref_to_a_pid_is_not_sent_to_the_previous_release() {
+    let (a, b) = (node("a@h"), node_with::<Holder>("b@h"));
+    let _bridge = Bridge::without(".starts", &a, &b);
+    let holder: Ref<Holder> = Ref::to(a.on(b.name()).spawn::<Holder>(None).await.unwrap());
+    holder.keep(None).unwrap();
+
+    let errors = [
+        holder.keep(Some(holder.clone())).unwrap_err().to_string(),
+        holder.own().await.unwrap_err().to_string(),
+        holder.all().await.unwrap().next().await.unwrap().unwrap_err().to_string(),
+        a.on(b.name()).spawn::<Holder>(Some(holder.clone())).await.unwrap_err().to_string(),
+    ];
+    assert!(errors.iter().all(|error| error.contains("upgrade that node")), "{errors:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_remote_actor_stops_with_its_last_ref_which_cannot_be_sent() {
+    let (a, b) = (node("a@h"), node_with::<Holder>("b@h"));
+    let _bridge = Bridge::between(&a, &b);
+    let owner = a.on(b.name()).spawn::<Holder>(None).stop_on_drop().await.unwrap();
+    let error = owner.keep(Some(owner.clone())).unwrap_err();
+    assert!(error.to_string().contains("only on its own node"), "{error}");
+
+    let other = owner.own().await.unwrap();
+    let down = a.monitor(&other.pid().await.unwrap());
+    drop(owner);
+    assert_eq!(down.await.reason, ExitReason::Shutdown);
+}

@@ -1,0 +1,289 @@
+//! `Ref`s to process groups and to pids, actors that stop with their last `Ref`, and calls that are sent or forwarded.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use starlings::NodeBuilder;
+use starlings::actors::{DeadLetterReason, Items};
+use starlings::groups::Pick;
+use starlings::prelude::*;
+use starlings_fixtures::world::{cluster, fix_delay, plain, simulate};
+use starlings_fixtures::{Counter, DEADLINE, alone, ms, on_all, secs, supervise};
+use tokio::time::{Instant, sleep, timeout};
+
+const GROUP: &str = "workers";
+
+type Log = Arc<Mutex<Vec<u32>>>;
+
+struct Worker {
+    log: Log,
+    parked: Vec<Reply<()>>,
+    streams: Vec<Items<u32>>,
+}
+
+#[actor(name = "pools.worker", spawnable = false, capacity = 16)]
+impl Worker {
+    fn init(log: Log) -> Self {
+        Self { log, parked: Vec::new(), streams: Vec::new() }
+    }
+
+    #[cast]
+    async fn note(&self, number: u32) {
+        sleep(ms(1)).await;
+        self.log.lock().push(number);
+    }
+
+    #[call]
+    fn record(&self, number: u32, cx: &mut Cx<Self>) -> AnyPid {
+        self.log.lock().push(number);
+        cx.pid().into()
+    }
+
+    #[cast]
+    async fn stall(&self, seconds: u64) {
+        sleep(secs(seconds)).await;
+    }
+
+    #[call]
+    fn park(&mut self, reply: Reply<()>) {
+        self.parked.push(reply);
+    }
+
+    #[call]
+    fn given_up(&self) -> Vec<bool> {
+        self.parked.iter().map(Reply::is_given_up).collect()
+    }
+
+    #[call(stream)]
+    fn subscribe(&mut self, out: Items<u32>) {
+        self.streams.push(out);
+    }
+
+    #[call]
+    fn record_at(&self, to: Ref<Self>, reply: Reply<AnyPid>) {
+        reply.forward(to.record(0));
+    }
+
+    #[call]
+    fn park_at(&self, to: Ref<Self>, reply: Reply<()>) {
+        reply.forward(to.park());
+    }
+}
+
+/// Starts a member, and waits until the sender's node sees it.
+async fn join(node: &Node, sender: &Node, log: &Log) -> Pid<Worker> {
+    let pid = node.spawn::<Worker>(log.clone()).group(GROUP).await.unwrap();
+    let is_seen = |node: &Node| node.groups().snapshot(GROUP).contains(pid.any());
+    on_all(std::slice::from_ref(sender), is_seen).await;
+    pid
+}
+
+fn pool(node: &Node, pick: Pick<'_>) -> Ref<Worker> {
+    node.groups().get(GROUP, pick)
+}
+
+async fn assert_each_once(log: &Log, count: u32) {
+    sleep(secs(1)).await;
+    let mut handled = log.lock().clone();
+    handled.sort_unstable();
+    assert_eq!(handled, Vec::from_iter(0..count));
+}
+
+#[test]
+fn a_pool_loses_nothing_when_a_member_drains_and_a_node_stops() {
+    simulate(async |world| {
+        let startup = async |builder: NodeBuilder| plain(builder.drain_within(secs(5))).await;
+        let [a, b, c] = world.start(["a", "b", "c"], startup).await.unwrap();
+        fix_delay(&world, ms(3));
+        let log = Log::default();
+        join(&a, &a, &log).await;
+        let drained = join(&b, &a, &log).await;
+        join(&c, &a, &log).await;
+
+        let pool = pool(&a, Pick::RoundRobin);
+        let sending = async {
+            for number in 0..200 {
+                pool.waiting().note(number).await.unwrap();
+                sleep(ms(1)).await;
+            }
+        };
+        let stopping = async {
+            sleep(ms(20)).await;
+            b.drain(&drained, DEADLINE).await;
+            c.shutdown_within(secs(10)).await;
+        };
+        tokio::join!(sending, stopping);
+        assert_each_once(&log, 200).await;
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stuck_member_holds_up_only_its_own_mailbox() {
+    let (node, log) = (alone().await, Log::default());
+    join(&node, &node, &log).await.stall(60).unwrap();
+    join(&node, &node, &log).await;
+
+    let pool = pool(&node, Pick::RoundRobin);
+    for number in 0..400 {
+        pool.waiting().note(number).await.unwrap();
+    }
+    sleep(secs(1)).await;
+    for number in 400..404 {
+        pool.record(number).await.unwrap();
+    }
+    assert!(log.lock().len() >= 404 - 16);
+
+    sleep(secs(60)).await;
+    assert_each_once(&log, 404).await;
+}
+
+#[test]
+fn a_call_is_repeated_only_if_it_was_not_begun() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        let (near, far) = (join(&a, &a, &log).await, join(&b, &a, &log).await);
+        let pool = pool(&a, Pick::Nearest);
+
+        let begun = pool.park().send();
+        near.stall(60).unwrap();
+        let queued = pool.record(0).send();
+        sleep(ms(1)).await;
+        a.kill(&near);
+        assert_eq!(begun.await.unwrap_err().kind(), "Down");
+        assert_eq!(queued.await.as_ref(), Ok(far.any()));
+
+        let lost = pool.park().send();
+        join(&a, &a, &log).await;
+        world.kill(&b);
+        assert_eq!(lost.await.unwrap_err().kind(), "NoConnection");
+        pool.record(1).await.unwrap();
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn least_busy_counts_open_calls_and_streams() {
+    let (node, log) = (alone().await, Log::default());
+    for _ in 0..3 {
+        join(&node, &node, &log).await;
+    }
+    let pool = pool(&node, Pick::LeastBusy);
+    let count_picked = async || {
+        let mut picked = std::collections::BTreeSet::new();
+        for _ in 0..6 {
+            picked.insert(pool.record(0).await.unwrap().serial());
+        }
+        picked.len()
+    };
+
+    let call = pool.park().send();
+    let stream = pool.subscribe().await.unwrap();
+    assert_eq!(count_picked().await, 1);
+    drop(stream);
+    assert_eq!(count_picked().await, 2);
+    call.await.unwrap_err();
+    assert_eq!(count_picked().await, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_wait_for_a_member_and_errors_name_their_cause() {
+    let (node, log) = (alone().await, Log::default());
+    let pool = pool(&node, Pick::Random);
+    let mut letters = node.dead_letters();
+    pool.note(9).unwrap();
+    let error = pool.record(9).await.unwrap_err();
+    assert!(error.is_retry_safe() && error.to_string().contains("process group workers"));
+    assert_eq!(letters.recv().await.unwrap().reason, DeadLetterReason::NoOwner);
+
+    pool.note(0).unwrap();
+    let call = pool.record(1).send();
+    sleep(secs(5)).await;
+    let member = join(&node, &node, &log).await;
+    call.await.unwrap();
+    assert_each_once(&log, 2).await;
+
+    let by_pid: Ref<Counter> = Ref::to(node.pid::<Counter>(member.any()));
+    for wrong in [node.groups().get(GROUP, Pick::Random), by_pid] {
+        assert_eq!(wrong.get().await.unwrap_err().kind(), "Mismatch");
+        assert!(wrong.add(1).unwrap_err().to_string().contains("pools.worker"));
+    }
+    let unnamed = node.groups().get::<Worker>("", Pick::Random);
+    assert_eq!(unnamed.record(0).await.unwrap_err().kind(), "BadAddress");
+}
+
+#[test]
+fn refs_to_pids_and_groups_work_on_the_node_that_receives_them() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        join(&a, &b, &log).await;
+        let front = a.pid::<Worker>(join(&b, &a, &log).await.any());
+
+        for key in ["", "ada", "a/b", "é"] {
+            let member = a.groups().pick_as::<Worker>(GROUP, Pick::ByKey(key)).unwrap();
+            for to in [pool(&a, Pick::ByKey(key)), Ref::to(member.clone())] {
+                assert_eq!(front.record_at(to).await.as_ref(), Ok(member.any()));
+            }
+        }
+
+        let fixed: Ref<Worker> = Ref::to(front.clone());
+        a.drain(&front, DEADLINE).await;
+        assert_eq!(fixed.record(0).await, Err(CallError::NoProc.into()));
+        assert_eq!(fixed.pid().await, Ok(front));
+    });
+}
+
+#[test]
+fn sent_calls_keep_their_place_while_they_wait_for_an_instance() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        let worker = a.names().get::<Worker>("late");
+        for number in [0, 2, 4] {
+            drop(worker.record(number).send());
+            worker.note(number + 1).unwrap();
+        }
+
+        supervise(&b, spec::<Worker>(log.clone()).cluster_name("late")).await;
+        worker.record(6).await.unwrap();
+        assert_eq!(*log.lock(), Vec::from_iter(0..7));
+    });
+}
+
+#[test]
+fn a_forwarded_call_inherits_the_deadline_and_the_cancellation() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let front = a.spawn::<Worker>(Log::default()).await.unwrap();
+        for node in [&a, &b] {
+            let pid = node.spawn::<Worker>(Log::default()).await.unwrap();
+            let back: Ref<Worker> = Ref::to(a.pid::<Worker>(pid.any()));
+            let call = front.park_at(back.clone()).timeout(secs(60));
+            timeout(secs(11), call).await.unwrap_err();
+            sleep(ms(100)).await;
+            assert_eq!(back.given_up().await.unwrap(), [true]);
+        }
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_finishes_its_messages_and_stops_with_its_last_ref() {
+    let (node, log) = (alone().await, Log::default());
+    let worker = node.spawn::<Worker>(log.clone()).stop_on_drop().await.unwrap();
+    let down = node.monitor(&worker.pid().await.unwrap());
+    let clone = worker.bind(&node);
+    drop(worker);
+
+    let began = Instant::now();
+    clone.stall(60).unwrap();
+    clone.note(0).unwrap();
+    let unsent = clone.record(1).timeout(secs(90));
+    drop(clone);
+    unsent.await.unwrap();
+    assert_eq!(down.await.reason, ExitReason::Shutdown);
+    assert!(began.elapsed() < secs(61));
+    assert_each_once(&log, 2).await;
+
+    let linked = node.spawn::<Worker>(log).linked().stop_on_drop().await;
+    assert!(matches!(linked, Err(SpawnError::BadArguments(_))));
+}
