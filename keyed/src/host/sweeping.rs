@@ -58,7 +58,9 @@ impl Host {
             if keys.kept.contains(key) {
                 life.use_running(now);
             }
-            if life.observe(now, taken).is_some_and(|used_at| used_at + self.rules.idle <= now) {
+            if life.observe(now, taken).is_some_and(|used_at| used_at + self.rules.idle <= now)
+                && life.active().is_none_or(|instance| instance.handoff.confirm_idle())
+            {
                 idle_keys.push(Arc::clone(key));
             }
         }

@@ -294,7 +294,7 @@ impl<A: Actor> Cx<A> {
 
     /// Keeps this actor, or its keyed owner, from being passivated while it owes a reply.
     pub(crate) fn busy_with_reply(&self) -> Option<Busy> {
-        self.handoff().map(Handoff::add_pending_reply).or_else(|| self.cell.core().busy_owner())
+        self.handoff().map(Handoff::add_pending_reply).or_else(|| self.cell.core().busy_as_member())
     }
 
     /// Called after a method has returned the reply to its call, and before that reply is sent.
@@ -381,6 +381,7 @@ impl<A: Actor> Cx<A> {
     /// task, a stream does not keep a keyed actor from being passivated, unless the actor owes a deferred reply.
     ///
     /// A busy actor takes about as many items as messages, but at most 64 for each pass through its mailbox.
+    /// A drain waits for the items that are ready, within its time limit.
     #[cfg(feature = "streams")]
     pub fn stream(
         &self,

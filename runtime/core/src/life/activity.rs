@@ -200,16 +200,6 @@ impl Activity {
         self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
     }
 
-    /// Whether the actor is in the handler of a call or a cast. The timings of events follow those of the methods.
-    pub(super) fn is_handling_message(&self) -> bool {
-        usize::from(self.handler.load(Relaxed)) + 1 < self.methods.len()
-    }
-
-    /// Whether the actor is busy with anything but a message, such as an event or its `init`.
-    pub(super) fn is_handling_other(&self) -> bool {
-        self.handler.load(Relaxed) != IDLE && !self.is_handling_message()
-    }
-
     /// Whether the actor is in `init`.
     pub(super) fn is_starting(&self) -> bool {
         self.handler.load(Relaxed) == INIT

@@ -31,6 +31,7 @@ use crate::node::problems::Loss;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
+use crate::supervisor::is_supervisor;
 
 /// An actor, from before its `init` until its exit. However the actor exits, even by being dropped, [`ExitReporter`] reports
 /// the exit exactly once.
@@ -690,5 +691,11 @@ impl<A: Actor> Drop for MessageCounter<'_, A> {
 /// traps exits. Source: how OTP's `gen_server` handles the exit of its parent.
 fn stops_with_parent(cell: &dyn ActorRecord, info: &Info) -> bool {
     let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid));
-    exit.inspect(|exit| cell.mailbox().stop(exit.reason.clone())).is_some()
+    let Some(Exit { reason, .. }) = exit else { return false };
+
+    // The supervisor of owned children keeps running while they drain.
+    if !(is_supervisor(cell.core()) && cell.core().intercept_stop(reason)) {
+        cell.mailbox().stop(reason.clone());
+    }
+    true
 }

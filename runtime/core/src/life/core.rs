@@ -16,7 +16,7 @@ use crate::actor::tasks::TasksStopped;
 use crate::lazy::Outlined;
 use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::life::closing::Closing;
-use crate::life::handoff::{Busy, Handoff};
+use crate::life::handoff::{Busy, BusyCount, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
 use crate::life::unit::Drained;
@@ -36,8 +36,8 @@ pub(crate) struct Core {
     type_name: fn() -> &'static str,
     supervised: bool,
     will_be_restarted: bool,
-    /// Whether the actor is in the [unit](super::unit) of a keyed actor or a singleton, and is not its owner.
-    pub(crate) has_routed_owner: bool,
+    /// Whether the actor is below the owner of a [unit](super::unit), or below a supervisor on another node, which may be in one.
+    pub(crate) may_be_owned: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
@@ -77,6 +77,8 @@ struct Extras {
     /// Set for an actor with a key or a cluster name.
     handoff: Option<Arc<Handoff>>,
     slot: Option<LentSlot>,
+    /// The tasks, one-shot timers and deferred replies of a member of a unit.
+    work: BusyCount,
 }
 
 impl Unset for Extras {
@@ -86,6 +88,7 @@ impl Unset for Extras {
         stopping_tasks: None,
         handoff: None,
         slot: None,
+        work: BusyCount::ZERO,
     };
 }
 
@@ -157,8 +160,8 @@ impl Core {
                 || options.handoff.is_some(),
             will_be_restarted: options.handoff.is_some()
                 || (options.supervised && options.restart != Restart::Temporary),
-            has_routed_owner: (options.supervised || options.is_stopped_by_owner)
-                && has_routed_owner(options),
+            may_be_owned: options.is_stopped_by_owner
+                || (options.shutdown.is_some() && may_be_owned(options)),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             start: start::Start::default(),
@@ -211,15 +214,18 @@ impl Core {
 
     /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.
     pub(crate) fn busy(&self) -> Option<Busy> {
-        self.handoff().map(|handoff| handoff.busy()).or_else(|| self.busy_owner())
+        self.handoff().map(|handoff| handoff.busy()).or_else(|| self.busy_as_member())
     }
 
     #[inline]
-    pub(crate) fn busy_owner(&self) -> Option<Busy> {
-        if !self.has_routed_owner {
-            return None;
-        }
-        Some(self.pid.home().owner()?.handoff_above(self)?.busy())
+    pub(crate) fn busy_as_member(&self) -> Option<Busy> {
+        self.may_be_owned.then(|| self.lifecycle.lock().extras.work.add())
+    }
+
+    /// Whether a member of a unit has tasks or one-shot timers, or owes replies.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.handoff().is_some_and(|handoff| handoff.is_busy())
+            || !self.lifecycle.lock().extras.work.is_zero()
     }
 
     /// How the drain of the actor's unit has ended, if there has been one.
@@ -460,11 +466,9 @@ impl Core {
     }
 }
 
-fn has_routed_owner(options: &Options) -> bool {
-    let parent = options.parent.as_ref().filter(|parent| parent.is_local());
-    parent.and_then(|parent| parent.home().local_cell(parent.serial())).is_some_and(|parent| {
-        let parent = parent.core();
-        parent.has_routed_owner || (options.is_stopped_by_owner && parent.handoff().is_some())
+fn may_be_owned(options: &Options) -> bool {
+    options.parent.as_ref().is_some_and(|parent| {
+        parent.home().local_cell(parent.serial()).is_none_or(|parent| parent.core().may_be_owned)
     })
 }
 

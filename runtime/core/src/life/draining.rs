@@ -8,16 +8,13 @@
 //! waiting for another stopping actor whose tasks wait for it, so its mailbox stays open until it owes none. From the mark
 //! on, it leaves calls with deferred replies to its successor, so it comes to owe no more.
 
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-
-use tokio::sync::mpsc;
 
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
-use crate::life::quiet::Watch;
+use crate::life::watch::Marker;
 use crate::message::stream::flow::{Flow, OwedStream};
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
@@ -26,17 +23,17 @@ use crate::supervisor::report_drained;
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
-/// The reason in a drain signal that tells an owner to stop waiting for its children. A node of 0.1.4 never waits for them.
-pub(crate) const SKIP_CHILDREN: ExitReason = ExitReason::Normal;
+/// The interval at which a drain polls mailboxes. Waking the drain instead would add work to the handling of every message.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How often a drain looks again at a timer that it holds back, or at a stream that may have become idle.
+/// How often a drain looks again at work whose end nothing reports, such as a stream that may have become idle.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
 #[derive(Debug, Clone)]
 pub(crate) enum DrainMarker {
-    /// A [round](super::quiet) waits until the channel closes.
-    Round { watch: Weak<Watch>, _open: mpsc::Sender<Infallible> },
+    /// A [watch](super::watch) asks whether the actor has work.
+    Round(Marker),
     /// The actor itself is being drained.
     Drain(Weak<dyn AnyCell>),
 }
@@ -75,8 +72,6 @@ pub(crate) struct DeferredReplies {
     open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,
-    /// The watch of the latest round that the actor has reached.
-    pub(crate) watch: Weak<Watch>,
 }
 
 /// The latest group of [`PendingReplies`].

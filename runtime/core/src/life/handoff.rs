@@ -29,7 +29,7 @@ use crate::life::backlog::{Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory, Verdict};
 use crate::life::hosted::Notice;
-use crate::life::rest::Rest;
+use crate::life::unit::IdleCheck;
 use crate::node::Node;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
@@ -158,7 +158,7 @@ struct State {
     /// The actor's tasks and one-shot timers.
     work: BusyCount,
     /// Allocated only for an actor that owns children.
-    rest: Option<Box<Rest>>,
+    unit: Option<Box<IdleCheck>>,
 }
 
 /// What earlier instances have left.
@@ -255,16 +255,18 @@ pub(crate) struct Busy(#[expect(dead_code, reason = "its drop counts")] Arc<()>)
 
 /// Counts values of [`Busy`].
 #[derive(Default)]
-struct BusyCount(Weak<()>);
+pub(super) struct BusyCount(Weak<()>);
 
 impl BusyCount {
-    fn add(&mut self) -> Busy {
+    pub(super) const ZERO: Self = Self(Weak::new());
+
+    pub(super) fn add(&mut self) -> Busy {
         let shared = self.0.upgrade().unwrap_or_default();
         self.0 = Arc::downgrade(&shared);
         Busy(shared)
     }
 
-    fn is_zero(&self) -> bool {
+    pub(super) fn is_zero(&self) -> bool {
         self.0.strong_count() == 0
     }
 }
@@ -378,7 +380,7 @@ impl Handoff {
 
     /// Returns how many messages the actor has taken, if it is idle. Returns `None` before it has started, while it is
     /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers. The same
-    /// goes for the children that it owns.
+    /// goes for the local children that it owns.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
         let state = self.state.lock();
@@ -387,22 +389,31 @@ impl Handoff {
         drop(state);
         let actor = actor?;
         let fill = actor.fill();
-        (fill.is_waiting && fill.postponed == 0 && !self.has_busy_children(&actor, fill.handled))
-            .then_some(fill.handled)
+        let has_busy_children = || self.check_unit(&actor, IdleCheck::finds_work) == Some(true);
+        (fill.is_waiting && fill.postponed == 0 && !has_busy_children()).then_some(fill.handled)
     }
 
-    fn has_busy_children(&self, actor: &Arc<dyn AnyCell>, handled: u64) -> bool {
-        let Some(node) = actor.core().pid().home().owner() else { return false };
-        if node.supervisor_of_unit(actor.core()).is_none() {
-            return false;
-        }
+    /// Whether an actor that has been at rest for long enough may be passivated. If it owns children on other nodes, those are
+    /// asked first, and a later sweep finds their answer.
+    #[must_use]
+    pub fn confirm_idle(&self) -> bool {
+        let actor = self.state.lock().actor();
+        actor.and_then(|actor| self.check_unit(&actor, IdleCheck::confirm)).unwrap_or(true)
+    }
 
-        let mut rest = self.state.lock().rest.take().unwrap_or_default();
-        let has_work = rest.finds_work(&node, actor, handled);
-        let mut state = self.state.lock();
-        state.rest = Some(rest);
-        // A child may have started a task just before it came to rest.
-        has_work || !state.work.is_zero()
+    /// Returns `None` if the actor owns no children.
+    fn check_unit(
+        &self,
+        actor: &Arc<dyn AnyCell>,
+        check: fn(&mut IdleCheck, &Node, &Arc<dyn AnyCell>) -> bool,
+    ) -> Option<bool> {
+        let node = actor.core().pid().home().owner()?;
+        node.supervisor_of_unit(actor.core())?;
+
+        let mut unit = self.state.lock().unit.take().unwrap_or_default();
+        let outcome = check(&mut unit, &node, actor);
+        self.state.lock().unit = Some(unit);
+        Some(outcome)
     }
 
     /// Returns the actor's exit reason while the actor is being torn down.
@@ -536,6 +547,15 @@ impl Handoff {
 
     pub(crate) fn busy(&self) -> Busy {
         self.state.lock().work.add()
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        let state = self.state.lock();
+        !state.pending_replies.is_zero() || !state.work.is_zero()
+    }
+
+    pub(crate) fn is_asked_to_exit(&self) -> bool {
+        self.state.lock().stop.is_some()
     }
 
     pub(crate) fn refusal(&self) -> Option<SpawnError> {

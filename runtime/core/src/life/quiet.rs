@@ -1,25 +1,20 @@
-//! Waits until a set of actors is *quiet*: it has finished the work that it had accepted. This is the driver of [`Rounds`],
-//! for a node that drains and for a [unit](super::unit) that stops.
-//!
-//! A mailbox with a [`Watch`] sends every message down its slow path, which reports the sender. Other mailboxes pay nothing.
+//! Waits until a set of actors is *quiet*: it has finished the work that it had accepted, as a [`Watch`] finds it.
 
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::actor::info::Info;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
-use crate::life::draining::DrainMarker;
+use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
+use crate::life::watch::Watch;
 use crate::node::Node;
-use crate::node::requests::NODE_TASK;
 use crate::ordered::OrdSet;
-use crate::proto::stop::{Finding, Next, Rounds};
+use crate::proto::stop::Outcome;
+use crate::proto::supervision::Shutdown;
 use crate::remote::sender::current_actor;
+use crate::supervisor::has_casts_for_children;
 
 pub(crate) type Members = Vec<Arc<dyn AnyCell>>;
 
@@ -29,80 +24,26 @@ pub(crate) enum Scope {
     /// The program's actors.
     #[default]
     Node,
-    /// An owner that is drained, and its children. Streams are left to the waits that follow.
+    /// An owner that is drained, and its children. The streams that they serve are left to the waits that follow.
     Owner,
     /// The children of an owner that has stopped.
     Children,
+    /// A unit whose keyed owner may be passivated. No deadline presses, so tasks and one-shot timers are awaited too.
+    Idle,
 }
 
-/// What the actors and their mailboxes report during a round.
-#[derive(Debug, Default)]
-pub(crate) struct Watch {
-    pub(crate) scope: Scope,
-    members: Mutex<OrdSet<u64>>,
-    was_passed_on: AtomicBool,
-    has_waiting_work: AtomicBool,
-    has_remote_senders: AtomicBool,
-    timers_held_until: Mutex<Option<Instant>>,
-}
-
-/// Is told of each message for the mailboxes that it watches, under their locks.
-pub(crate) trait Watcher: std::fmt::Debug + Send + Sync {
-    /// Records that the running code sends a message.
-    fn note_message(&self, is_remote: bool);
-}
-
-impl Watcher for Watch {
-    fn note_message(&self, is_remote: bool) {
-        if is_remote {
-            return self.has_remote_senders.store(true, SeqCst);
+impl Scope {
+    /// The members whose work is awaited. In a unit that stops, supervisors and other built-in actors have their own ways.
+    pub(super) fn workers_among(self, members: &Members) -> Members {
+        let mut workers = members.clone();
+        if matches!(self, Self::Owner | Self::Children) {
+            workers.retain(|cell| {
+                let core = cell.core();
+                let is_killed = core.may_be_owned && core.shutdown() == Some(Shutdown::Brutal);
+                !is_killed && !cell.activity().is_none_or(Activity::is_built_in)
+            });
         }
-
-        let is_from_inside = match current_actor() {
-            Some(serial) => self.scope == Scope::Node || self.members.lock().contains(&serial),
-            None => NODE_TASK.try_with(|()| ()).is_ok(),
-        };
-        self.was_passed_on.fetch_or(is_from_inside, SeqCst);
-    }
-}
-
-impl Watch {
-    pub(crate) fn note_waiting_work(&self) {
-        self.has_waiting_work.store(true, SeqCst);
-    }
-
-    pub(crate) fn has_remote_senders(&self) -> bool {
-        self.has_remote_senders.load(SeqCst)
-    }
-
-    pub(crate) fn holds_timers(&self) -> bool {
-        self.timers_held_until.lock().is_some_and(|until| Instant::now() < until)
-    }
-
-    /// Watches the mailboxes of these actors until this is dropped. Returns whether any of them is new.
-    pub(crate) fn add(self: &Arc<Self>, members: &Members) -> bool {
-        let mut has_new = false;
-        for cell in members {
-            // The lock is released here, because senders take it under the lock of a mailbox.
-            let is_new = self.members.lock().insert(cell.core().pid().serial());
-            if is_new && let Some(record) = Arc::clone(cell).into_record() {
-                record.mailbox().watch(Arc::<Self>::downgrade(self));
-                has_new = true;
-            }
-        }
-        has_new
-    }
-
-    /// Waits until these actors have handled the messages now in their mailboxes, and have answered the calls among them.
-    pub(crate) async fn run_round(self: &Arc<Self>, members: &Members) {
-        let (mark, mut dropped) = mpsc::channel(1);
-        for cell in members {
-            let marker = DrainMarker::Round { watch: Arc::downgrade(self), _open: mark.clone() };
-            cell.push_info(Info::new(marker));
-            tokio::task::coop::consume_budget().await;
-        }
-        drop(mark);
-        dropped.recv().await;
+        workers
     }
 }
 
@@ -111,61 +52,55 @@ impl Node {
     #[doc(hidden)]
     pub fn note_more_work(&self) {
         if self.is_draining()
-            && let Some(actor) = current_actor()
+            && let Some(record) = current_actor().and_then(|actor| self.cell(actor)?.into_record())
         {
-            self.count_event_as_work(actor);
+            record.mailbox().report_work();
         }
     }
 
-    #[cold]
-    pub(crate) fn count_event_as_work(&self, receiver: u64) {
-        if let Some(record) = self.cell(receiver).and_then(AnyCell::into_record)
-            && !record.activity().is_some_and(Activity::is_built_in)
-        {
-            record.mailbox().report_event();
-        }
-    }
-
-    /// Waits, without a time limit, until the actors are quiet. `list` names them before each round, or ends the wait with `None`.
+    /// Waits, without a time limit, until the actors are quiet. `list` names them after each round, or ends the wait with `None`.
+    /// Casts for a child that is restarted only after `end` are not awaited.
     pub(crate) async fn until_quiet(
         &self,
         scope: Scope,
         list: &(dyn Fn() -> Option<Members> + Sync),
+        end: Option<Instant>,
     ) {
-        let watch = Arc::new(Watch { scope, ..Watch::default() });
-        let began = Instant::now();
-        let mut rounds = Rounds::default();
+        let watch = Watch::new(scope);
+        watch.add(&scope.workers_among(&list().unwrap_or_default()));
 
-        while let Some(members) = list() {
-            watch.was_passed_on.store(false, SeqCst);
-            watch.add(&members);
-            watch.run_round(&members).await;
+        loop {
+            watch.run_round(self).await;
 
-            let has_new_members = watch.add(&list().unwrap_or_default());
-            // The routers are read before the mailboxes' report, because casts move from the former to the latter.
-            let has_queued_casts = if scope == Scope::Node {
+            // The routers are read before the members and their marks, because casts move from the former to the latter.
+            let has_casts = if scope == Scope::Node {
                 self.has_queued_casts()
             } else {
-                self.is_routing_to(&|serial| watch.members.lock().contains(&serial))
+                self.has_casts_for(&watch, &list().unwrap_or_default(), end)
             };
-            let is_waiting = watch.has_waiting_work.swap(false, SeqCst) || has_queued_casts;
-            let finding = if watch.was_passed_on.load(SeqCst) || has_new_members {
-                Finding::PassedOn
-            } else if is_waiting {
-                Finding::Waiting
-            } else {
-                Finding::Quiet
-            };
+            let Some(members) = list() else { return };
+            watch.add(&scope.workers_among(&members));
 
-            let Next::Round { pause, timers_held_until } = rounds.handle(began.elapsed(), finding)
-            else {
-                return;
+            let pause = match watch.end_round(has_casts) {
+                Outcome::Waiting => RECHECK_INTERVAL,
+                // The work may be on its way through a task, as the events of a topic are.
+                Outcome::PassedOn => POLL_INTERVAL,
+                Outcome::Quiet => continue,
+                Outcome::Done => return,
             };
-            *watch.timers_held_until.lock() = timers_held_until.map(|until| began + until);
-            if !pause.is_zero() {
-                self.timeout(pause, pending::<()>()).await;
-            }
+            self.timeout(pause, pending::<()>()).await;
         }
+    }
+
+    /// Whether `Ref`s hold casts for the members of a unit.
+    pub(super) fn has_casts_for(
+        &self,
+        watch: &Watch,
+        members: &Members,
+        end: Option<Instant>,
+    ) -> bool {
+        members.iter().any(|cell| has_casts_for_children(self, cell.core(), end))
+            || self.is_routing_to(&|serial| watch.has_member(serial))
     }
 }
 

@@ -2,21 +2,22 @@
 //!
 //! The members are the descendants of the owner's supervisor of children, so a nested owner belongs to the outer unit.
 
+mod idle;
 mod remote;
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::life::activity::Activity;
+pub(crate) use idle::IdleCheck;
+use tokio::time::Instant;
+
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
-use crate::life::draining::RECHECK_INTERVAL;
-use crate::life::handoff::Handoff;
-use crate::life::quiet::{Members, Scope, Watch, busy_types};
+use crate::life::quiet::{Members, Scope, busy_types};
+use crate::life::watch::Watch;
 use crate::node::Node;
 use crate::proto::supervision::Shutdown;
-use crate::supervisor::{has_casts_for_children, longest_shutdown_time};
+use crate::supervisor::longest_shutdown_time;
 
 /// How the drain of its unit has ended for a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,43 +35,32 @@ impl Node {
         self.cell(owner.read_bonds(|bonds| bonds.family.own_supervisor)??.get())
     }
 
-    /// Returns the handoff of the nearest ancestor that has one.
-    pub(super) fn handoff_above(&self, member: &Core) -> Option<Arc<Handoff>> {
-        let parent_of = |core: &Core| self.cell_of(core.parent()?);
-        let mut ancestors = std::iter::successors(parent_of(member), |cell| parent_of(cell.core()));
-        ancestors.find_map(|cell| cell.core().handoff())
-    }
-
     /// Waits until an owner and its children have no more work for each other.
     pub(super) async fn drain_with_owner(&self, owner: Arc<dyn AnyCell>, supervisor: &Core) {
         let list = || {
-            let mut members = self.workers_below(supervisor);
+            let mut members = self.tree_of(supervisor);
             members.push(Arc::clone(&owner));
             (!owner.core().is_exiting()).then_some(members)
         };
-        let quiet = self.until_unit_quiet(supervisor, Scope::Owner, &list, &|| false);
+        let time = self.time_of_unit(supervisor);
+        let end = Instant::now().checked_add(time);
+        let quiet = self.until_unit_quiet(supervisor, Scope::Owner, &list, end);
         // An owner with a backlog may have more work for its children, so their time begins again when it stops.
-        if self.timeout(self.time_of_unit(supervisor), quiet).await.is_none()
-            && owner.fill().len == 0
-        {
+        if self.timeout(time, quiet).await.is_none() && owner.fill().len == 0 {
             self.record_drain(supervisor, Drained::CutOff);
         }
     }
 
     /// Lets the children of an owner that has stopped finish their work together, and records the outcome for each.
-    /// `expects_start` tells whether the supervisor is going to start a child in time.
-    pub(crate) async fn drain_unit(
-        &self,
-        supervisor: &Core,
-        expects_start: &(dyn Fn() -> bool + Sync),
-    ) {
+    pub(crate) async fn drain_unit(&self, supervisor: &Core) {
         if supervisor.drained().is_some_and(|outer| outer != Drained::Quiet) {
             return;
         }
 
         let time = self.time_of_unit(supervisor);
-        let list = || Some(self.workers_below(supervisor));
-        let quiet = self.until_unit_quiet(supervisor, Scope::Children, &list, expects_start);
+        let list = || Some(self.tree_of(supervisor));
+        let end = Instant::now().checked_add(time);
+        let quiet = self.until_unit_quiet(supervisor, Scope::Children, &list, end);
         let outcome = if time.is_zero() {
             Drained::OutOfTime
         } else if self.timeout(time, quiet).await.is_some() {
@@ -81,29 +71,22 @@ impl Node {
         self.record_drain(supervisor, outcome);
     }
 
-    /// Waits in turn for the local members, for the casts that wait for a start, and for the remote members, until none of them
-    /// has given the others more work.
+    /// Waits in turn for the local and the remote members, until none of them has given the others more work.
     async fn until_unit_quiet(
         &self,
         supervisor: &Core,
         scope: Scope,
         list: &(dyn Fn() -> Option<Members> + Sync),
-        expects_start: &(dyn Fn() -> bool + Sync),
+        end: Option<Instant>,
     ) {
-        let awaits_start = || expects_start() && has_casts_for_children(self, supervisor);
         let mut last_count = None;
         while let Some(members) = list() {
-            let senders = Arc::<Watch>::default();
-            senders.add(&members);
-            let has_awaited_start = awaits_start();
-            self.until_quiet(scope, list).await;
-            if has_awaited_start || awaits_start() {
-                self.timeout(RECHECK_INTERVAL, pending::<()>()).await;
-                continue;
-            }
+            let senders = Watch::new(scope);
+            senders.add(&scope.workers_among(&members));
+            self.until_quiet(scope, list, end).await;
 
-            let parents = self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())));
-            let answers = self.ask_remote_members(&parents, scope == Scope::Children);
+            let parents = self.tree_of(supervisor);
+            let answers = self.ask_remote_members(&parents, scope != Scope::Idle);
             let is_local = answers.is_empty();
             let is_spread = scope == Scope::Children && answers.len() > 1;
             let count = Some(remote::sum_of(answers).await);
@@ -137,7 +120,9 @@ impl Node {
             Some(Shutdown::Infinity) => Duration::MAX,
             Some(Shutdown::Brutal) | None => Duration::ZERO,
         });
-        let longest = times.fold(longest_shutdown_time(self, supervisor), Duration::max);
+        let tree = self.tree_of(supervisor);
+        let declared = tree.iter().map(|cell| longest_shutdown_time(self, cell.core()));
+        let longest = times.chain(declared).max().unwrap_or_default();
 
         // In the reserve, a unit still gets a moment for what its owner's `terminate` has sent. Backlogs are then dropped together,
         // or they would use up the time for `terminate` one after another.
@@ -146,10 +131,14 @@ impl Node {
     }
 
     fn workers_below(&self, supervisor: &Core) -> Members {
-        workers_among(self.descendants(supervisor))
+        Scope::Children.workers_among(&self.descendants(supervisor))
     }
 
-    pub(super) fn with_descendants(&self, mut roots: Members) -> Members {
+    fn tree_of(&self, supervisor: &Core) -> Members {
+        self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())))
+    }
+
+    fn with_descendants(&self, mut roots: Members) -> Members {
         let below = Vec::from_iter(roots.iter().flat_map(|root| self.descendants(root.core())));
         roots.extend(below);
         roots
@@ -171,13 +160,4 @@ impl Node {
         }
         found
     }
-}
-
-/// The members whose work is awaited. Supervisors and other built-in actors have their own ways to stop.
-fn workers_among(mut members: Members) -> Members {
-    members.retain(|cell| {
-        !cell.activity().is_none_or(Activity::is_built_in)
-            && cell.core().shutdown() != Some(Shutdown::Brutal)
-    });
-    members
 }

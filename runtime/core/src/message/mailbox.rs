@@ -19,7 +19,7 @@ mod sync;
 mod typed;
 mod waiting;
 
-use std::sync::{OnceLock, Weak};
+use std::sync::OnceLock;
 use std::task::Waker;
 
 pub(crate) use arrived::Arrived;
@@ -32,7 +32,7 @@ use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 pub(crate) use typed::Mailbox;
 
 use crate::actor::info::Info;
-use crate::life::quiet::Watcher;
+use crate::life::watch::{Incoming, Inlet};
 use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
@@ -87,6 +87,7 @@ impl AnyMailbox {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
         if !state.closed {
+            state.tell_watches(Incoming::Event(&info));
             locked.queue.push_info(info);
             if is_urgent() {
                 self.wake(locked);
@@ -100,6 +101,7 @@ impl AnyMailbox {
         let mut locked = self.locked.lock();
         let has_room = self.takes_unasked(&locked);
         if has_room && !locked.state.closed {
+            locked.state.tell_watches(Incoming::Event(&info));
             locked.queue.push_info(info);
             self.wake(locked);
         }
@@ -152,17 +154,17 @@ impl AnyMailbox {
         }
     }
 
-    /// Reports each further message, until the watcher is dropped.
-    pub(crate) fn watch(&self, watch: Weak<dyn Watcher>) {
+    /// Reports each further message and event, until the watch is dropped.
+    pub(crate) fn watch(&self, inlet: Inlet) {
         let state = &mut self.locked.lock().state;
-        state.pressure.watches.retain(|known| known.strong_count() > 0);
-        state.pressure.watches.push(watch);
+        state.pressure.watches.retain(Inlet::is_open);
+        state.pressure.watches.push(inlet);
         state.next_check_at = 0;
     }
 
-    /// Reports a local event to the drains, as if it were a message.
-    pub(crate) fn report_event(&self) {
-        self.locked.lock().state.tell_watches(false);
+    /// Tells the watches that the actor has work that passes through no mailbox.
+    pub(crate) fn report_work(&self) {
+        self.locked.lock().state.tell_watches(Incoming::Work);
     }
 
     /// Whether the actor was asked to stop after the current message.

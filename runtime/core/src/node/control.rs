@@ -9,11 +9,14 @@ use crate::actor::Actor;
 use crate::actor::info::{Event, Info};
 use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
-use crate::life::draining::{SKIP_CHILDREN, SKIP_PENDING_REPLIES};
+use crate::life::cell::AnyCell;
+use crate::life::draining::SKIP_PENDING_REPLIES;
 use crate::message::trace::CapturedTrace;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
+use crate::remote::carrier::LaneKey;
+use crate::remote::wire::Header;
 use crate::supervisor::is_supervisor;
 
 /// Stopping actors.
@@ -45,7 +48,8 @@ impl Node {
     /// them fail with `Down(Shutdown)`. An actor that [owns children](crate::Cx::child) closes its mailbox only when they
     /// have finished their work too, or their longest shutdown time or half of `within` has passed.
     ///
-    /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
+    /// For up to nine tenths of `within`, the drain also waits for the items that are ready in a `cx.stream` and, if the actor
+    /// has tasks or timers, for its unanswered calls.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.
     /// It starts again with `restart_child`, or when a sibling's restart includes it under `one_for_all` or `rest_for_one`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
@@ -59,8 +63,11 @@ impl Node {
         }
 
         // The children can go on working during the owner's `terminate`, and after it.
-        if pid.is_local() || pid.home().reports_starts() {
-            self.signal(&pid, Signal::Drain { reason: SKIP_CHILDREN });
+        if pid.is_local() {
+            self.skip_children(pid.serial());
+        } else if pid.home().knows_extended_headers() {
+            pid.home()
+                .send_notice(LaneKey::of_sender(), &Header::SkipChildren { to: pid.serial() });
         }
         if let Some(down) =
             self.timeout((within - rest).saturating_sub(began.elapsed()), &mut ended).await
@@ -69,6 +76,13 @@ impl Node {
         }
         self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
         self.wait_or_kill(&pid, ended, rest, within).await
+    }
+
+    /// Handles [`Header::SkipChildren`].
+    pub(crate) fn skip_children(&self, owner: u64) {
+        if let Some(owner) = self.cell(owner).and_then(AnyCell::into_record) {
+            owner.skip_children();
+        }
     }
 
     /// Waits up to `before` for an actor to exit, then kills it and waits up to `after`.
@@ -164,11 +178,7 @@ impl Node {
     ///
     /// Events do not count towards the mailbox's capacity, so send only events that the actor has asked for.
     pub fn notify(&self, pid: &AnyPid, event: impl Event) -> bool {
-        let is_delivered = self.push_info(pid, Info::new(event));
-        if is_delivered && self.is_draining() {
-            self.count_event_as_work(pid.serial());
-        }
-        is_delivered
+        self.push_info(pid, Info::new(event))
     }
 
     /// Like [`Node::notify`], but wakes an idle actor only if `is_urgent` returns `true`. Otherwise the actor handles the

@@ -25,7 +25,9 @@ use super::phases::Phase;
 use super::schedule::Limit;
 use super::shutdown::{SHUTDOWN_GRACE, all_exited};
 use crate::life::cell::AnyCell;
-use crate::life::quiet::{Members, Scope, Watch, busy_types};
+use crate::life::draining::POLL_INTERVAL;
+use crate::life::quiet::{Members, Scope, busy_types};
+use crate::life::watch::Watch;
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
@@ -54,10 +56,6 @@ const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(15);
 /// How long the node holds handoff state for which no successor is in sight. Within 2 s, a session that was reset has
 /// reconnected, and a standby that has just started is known.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(2);
-
-/// The interval at which a drain polls the mailboxes of the program's actors. Waking the drain instead would add work to
-/// the handling of every message.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl AnyPid {
     /// Whether the actor's node is known to be draining.
@@ -158,7 +156,10 @@ impl Node {
 
         let node = self.clone();
         let mut first_work = self.run(async move { node.finish_first_work().await });
-        let finish = async { drop((&mut first_work).await) };
+        let finish = async {
+            let _ = (&mut first_work).await;
+            self.finish_work_before_moves().await;
+        };
         self.drain_phase(Phase::Finish, first(finish, self.until_moves_are_urgent())).await;
 
         let withdraw = async {
@@ -198,8 +199,20 @@ impl Node {
         self.timeout(LINGER, pending::<()>()).await;
         self.0.requests.until_finished().await;
         let actors = self.program_actors();
-        Arc::<Watch>::default().run_round(&actors).await;
+        let watch = Watch::new(Scope::Node);
+        for cell in &actors {
+            watch.enrol(cell);
+        }
+        watch.run_round(self).await;
         self.wait_for_postponed(actors).await;
+    }
+
+    /// Lets keyed actors stay for the rest of the accepted work, unless other nodes add to it, which only later phases stop.
+    async fn finish_work_before_moves(&self) {
+        if self.0.has_routed_actors.load(Ordering::Relaxed) && !self.nodes().is_empty() {
+            let actors = self.program_actors();
+            first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;
+        }
     }
 
     /// Completes when the work under way is slow, and another node sends more to a keyed actor or a singleton. Only a move
@@ -259,12 +272,12 @@ impl Node {
 
     async fn until_program_is_quiet(&self) {
         self.0.requests.until_finished().await;
-        self.until_quiet(Scope::Node, &|| Some(self.program_actors())).await;
+        self.until_quiet(Scope::Node, &|| Some(self.program_actors()), None).await;
     }
 
     /// Waits until another node sends a message to one of these actors.
     async fn until_remote_message(&self, actors: &Members) {
-        let watch = Arc::<Watch>::default();
+        let watch = Watch::new(Scope::Node);
         watch.add(actors);
         while !watch.has_remote_senders() {
             self.timeout(LINGER, pending::<()>()).await;

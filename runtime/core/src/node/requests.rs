@@ -67,7 +67,7 @@ impl Node {
         under_way
     }
 
-    /// Whether the shutdown has begun, and the program's requests, which may need new jobs or singletons, have finished.
+    /// Whether the shutdown has begun, and the program's requests, which may need new jobs, actors or functions, have finished.
     /// From the phase `latest` on, requests no longer count.
     #[doc(hidden)]
     #[must_use]

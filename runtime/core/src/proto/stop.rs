@@ -1,4 +1,4 @@
-//! The decisions of a planned stop: until when accepted work may run ([`Schedule`]), and when it is done ([`Rounds`]).
+//! The decisions of a planned stop: until when accepted work may run ([`Schedule`]), and when it is done ([`Marks`]).
 //!
 //! ```text
 //!   begin ──────── accepted work ─────────────────▶ end of work ── the reserve ──▶ deadline
@@ -7,17 +7,17 @@
 //!
 //! These times are limits: each step begins as soon as the one before it is done. They count from the start of the stop.
 
-mod rounds;
+mod marks;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-pub(crate) use rounds::{Finding, Next, Rounds};
+pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
 
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 
-/// The limits of a node's shutdown. Once the drain has begun, no input makes any of them later.
+/// The limits of a node's shutdown. No input makes any of them later.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Schedule {
     deadline: Option<Deadline>,
@@ -54,14 +54,7 @@ impl Schedule {
                 deadline.at = deadline.at.min(at);
                 deadline.reserve_at = deadline.reserve_at.min(reserve_at);
             }
-            Input::Begun(_) if self.drain.is_some() => {}
-            Input::Begun(time) => {
-                self.drain = Some(Drain { began: now, time });
-                // If the program's requests have used up the time for work, the node has accepted calls until now.
-                if let Some(Deadline { at, reserve_at }) = &mut self.deadline {
-                    *reserve_at = (now + at.saturating_sub(now) / 4).max(*reserve_at);
-                }
-            }
+            Input::Begun(time) => _ = self.drain.get_or_insert(Drain { began: now, time }),
         }
     }
 

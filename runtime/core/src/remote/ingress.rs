@@ -21,6 +21,7 @@ use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
 use crate::message::call::Failed;
 use crate::message::reply::RemoteCall;
 use crate::node::Node;
+use crate::node::phases::Phase;
 use crate::node::problems::Problem;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
@@ -243,6 +244,7 @@ impl SessionIngress {
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
+            Header::SkipChildren { to } => self.node.skip_children(to),
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::ChildName { name, change } => self.peer.on_child_name(&self.node, name, change),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
@@ -401,6 +403,7 @@ impl SessionIngress {
             | Header::AwaitExit { .. }
             | Header::AwaitStart { .. }
             | Header::AwaitChildren { .. }
+            | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }
             | Header::Spawned { .. }
@@ -511,7 +514,10 @@ impl SessionIngress {
         {
             return spawn_reply.fail(SpawnError::NotAllowed(self.node.name().clone()));
         }
-        if self.node.is_leaving() {
+        // A supervisor places its child on another node instead.
+        if self.node.is_past_requests(Phase::Refuse)
+            || (shutdown.is_some() && self.node.is_leaving())
+        {
             return spawn_reply.fail(SpawnError::ShuttingDown);
         }
         if !has_room {

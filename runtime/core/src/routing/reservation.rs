@@ -229,7 +229,7 @@ impl Node {
 
         self.on_singleton_removed(name);
         let notice = Header::ChildRemoved { name: name.to_owned() };
-        for peer in self.routing_peers().iter().filter(|peer| peer.reports_starts()) {
+        for peer in self.routing_peers().iter().filter(|peer| peer.knows_extended_headers()) {
             peer.send_notice(LaneKey::RETURNS, &notice);
         }
     }

@@ -35,7 +35,7 @@ impl Instance {
     pub(super) fn may_be_starting(&self) -> bool {
         match self {
             Self::Local(cell) => !cell.core().has_started(),
-            Self::Remote(pid) => pid.home().reports_starts(),
+            Self::Remote(pid) => pid.home().knows_extended_headers(),
         }
     }
 
@@ -58,11 +58,6 @@ impl Instance {
 }
 
 impl Peer {
-    /// Whether the peer is connected, and knows [`Header::AwaitStart`] and the two headers after it.
-    pub(crate) fn reports_starts(&self) -> bool {
-        self.session().is_some_and(|session| session.schemas.reports_starts)
-    }
-
     /// Handles [`Header::AwaitStart`].
     pub(crate) fn on_await_start(self: &Arc<Self>, node: &Node, serial: u64, call: CallRef) {
         let actor = node.cell(serial).and_then(AnyCell::into_record);

@@ -1,6 +1,7 @@
 //! Finds owned children by their `Ref`s, and the casts that wait for those children.
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::branch::Branch;
 use super::child::ChildSpec;
@@ -59,8 +60,11 @@ impl ChildSpec {
 }
 
 /// Whether an actor is a supervisor below an owner, and `Ref`s hold casts for its children, for example during a backoff.
-pub(crate) fn has_casts_for_children(node: &Node, actor: &Core) -> bool {
+/// They do not count if no child is restarted before `end`.
+pub(crate) fn has_casts_for_children(node: &Node, actor: &Core, end: Option<Instant>) -> bool {
     is_supervisor(actor)
-        && Branch::of(node, actor.pid())
-            .is_some_and(|branch| branch.addresses.have_queued_casts(node))
+        && Branch::of(node, actor.pid()).is_some_and(|branch| {
+            let is_in_time = branch.backoff_end.lock().zip(end).is_none_or(|(due, end)| due < end);
+            is_in_time && branch.addresses.have_queued_casts(node)
+        })
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::addresses::Addresses;
 use super::reports::Reports;
@@ -26,6 +27,8 @@ pub(super) struct Branch {
     pub(super) addresses: Addresses,
     /// The limited shutdown times of the children that an actor owns, wherever and whether they run.
     pub(super) shutdown_times: Mutex<OrdMap<ChildKey, Duration>>,
+    /// When such a supervisor next restarts a child, unless it is starting one.
+    pub(super) backoff_end: Mutex<Option<Instant>>,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
@@ -64,6 +67,7 @@ impl Branch {
             reports,
             addresses: Addresses::default(),
             shutdown_times: Mutex::default(),
+            backoff_end: Mutex::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
             is_stopping: AtomicBool::new(false),
@@ -118,7 +122,7 @@ impl Branch {
     }
 }
 
-/// The longest limited shutdown time among the children of an owner's supervisor.
+/// The longest limited shutdown time among the children of a supervisor below an owner.
 pub(crate) fn longest_shutdown_time(node: &Node, supervisor: &Core) -> Duration {
     let branch = Branch::of(node, supervisor.pid());
     branch

@@ -1,14 +1,10 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
-use std::future::poll_fn;
 use std::num::NonZeroU64;
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::Poll;
 use std::time::Duration;
 
 use super::child::{ChildSpec, spec};
-use super::{StartChildError, Supervisor, is_supervisor, longest_shutdown_time, send_event};
+use super::{StartChildError, Supervisor, is_supervisor, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
 use crate::bond::signal::Signal;
@@ -32,7 +28,7 @@ impl<A: Actor> Cx<A> {
     /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They first finish their
     /// messages together, including those that they send each other, for at most the longest [shutdown time](ChildSpec::shutdown)
     /// among them. Then they stop in reverse start order, each within its own shutdown time. A child's work also keeps a keyed
-    /// owner from being passivated. After this actor has exited, a child that crashes is not restarted.
+    /// owner from being passivated. While they finish their messages, a child that crashes is still restarted.
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
     /// more restarts than [`Cx::children_intensity`] allows, all of them are stopped, and this actor exits with an error.
@@ -65,8 +61,8 @@ impl<A: Actor> Cx<A> {
     /// supervisor. Returns the pid of the first instance. If a [significant](ChildSpec::significant) child exits by itself and
     /// is not restarted, this actor stops too: with the same reason after `Normal` or `Shutdown`, and otherwise with an error.
     ///
-    /// When this actor exits, the children of such a supervisor also handle their queued messages, but their restarts are not
-    /// awaited. Put large numbers of independent children under a [dynamic](Supervisor::dynamic) supervisor, which
+    /// When this actor exits, the children of such a supervisor also finish their messages.
+    /// Put large numbers of independent children under a [dynamic](Supervisor::dynamic) supervisor, which
     /// stops them concurrently.
     ///
     /// # Errors
@@ -91,32 +87,20 @@ impl<A: Actor> Cx<A> {
     }
 }
 
-impl Supervisor {
-    /// Waits for the drain of the unit. Pending restarts go on meanwhile, because casts may be waiting for them.
-    pub(super) async fn drain_unit(&mut self, cx: &Cx<Self>) {
-        let cell = cx.cell();
-        let (node, core) = (cx.node(), cell.core());
-        let end = self.started.elapsed().saturating_add(longest_shutdown_time(node, core));
-        let is_start_due = AtomicBool::new(false);
-        let expects_start = || is_start_due.load(Relaxed);
-        let mut drained = pin!(node.drain_unit(core, &expects_start));
+/// Makes the supervisor of owned children run until their unit has drained, because casts may be waiting for a restart.
+pub(super) fn drain_before_stop(cx: &Cx<Supervisor>) {
+    let supervisor = cx.pid().any().clone();
+    cx.node().at_stop(cx.pid().any(), move |reason| {
+        let Some(node) = supervisor.home().owner() else { return };
+        let Some(cell) = node.cell_of(&supervisor) else { return };
+        let reason = reason.clone();
 
-        loop {
-            let is_in_time = self.state.deadline().is_some_and(|due| due < end);
-            is_start_due.store(is_in_time || !self.cancels.is_empty(), Relaxed);
-
-            let mut step = pin!(self.wait(cx));
-            let is_drained = poll_fn(|task| {
-                if drained.as_mut().poll(task).is_ready() {
-                    return Poll::Ready(true);
-                }
-                step.as_mut().poll(task).map(|()| false)
-            });
-            if is_drained.await {
-                return;
-            }
-        }
-    }
+        cell.core().note_closing();
+        node.clone().run(async move {
+            node.drain_unit(cell.core()).await;
+            cell.stop(reason);
+        });
+    });
 }
 
 /// Lets a child handle its mailbox, but keeps a fifth of its shutdown time (1 s by default) for its current message and its
@@ -142,7 +126,7 @@ pub(super) async fn drain_child(
             }
             None => {}
         }
-    } else if unit == Some(Drained::CutOff) && pid.home().reports_starts() {
+    } else if unit == Some(Drained::CutOff) && pid.home().knows_extended_headers() {
         // A remote member has had the unit's time too, but its node does not know that this has run out.
         node.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
     }

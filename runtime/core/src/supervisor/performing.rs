@@ -41,13 +41,11 @@ impl Supervisor {
 
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
-        if self.rules.is_owned || cx.cell().core().has_routed_owner {
+        if cx.cell().core().may_be_owned {
             self.branch.addresses.add(key, &spec, cx.node());
-        }
-        if self.rules.is_owned
-            && let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown
-        {
-            self.branch.shutdown_times.lock().insert(key, time);
+            if let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown {
+                self.branch.shutdown_times.lock().insert(key, time);
+            }
         }
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
@@ -105,6 +103,10 @@ impl Supervisor {
         for output in outbox {
             self.perform(output, cx);
         }
+        if cx.cell().core().may_be_owned {
+            let due = self.state.deadline().filter(|_| self.cancels.is_empty());
+            *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
+        }
         self.set_alarm(cx);
     }
 
@@ -143,7 +145,7 @@ impl Supervisor {
         }
     }
 
-    pub(super) async fn wait(&mut self, cx: &Cx<Self>) {
+    async fn wait(&mut self, cx: &Cx<Self>) {
         match self.deadline() {
             Some(_) if self.is_due() => tokio::task::yield_now().await,
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),

@@ -16,7 +16,7 @@ use futures_core::Stream;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{TaskDone, TaskRef, Tasks};
+use super::{StreamMarker, TaskDone, TaskRef, Tasks};
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
@@ -42,6 +42,8 @@ struct Attached {
     handled: u64,
     /// When the actor reached the first marker of the batch that it is working on.
     batch_began: Option<Instant>,
+    /// How many items the stream has yielded since it last had none. Two in a row are a backlog.
+    ready_count: u64,
 }
 
 struct MailboxWaker {
@@ -51,15 +53,13 @@ struct MailboxWaker {
     is_queued: AtomicBool,
 }
 
-/// The mailbox entry for a stream that may have an item.
-#[derive(Debug)]
-struct StreamMarker {
-    task: TaskRef,
-    /// Whether the marker ends its batch. Only such a marker queues another batch.
-    is_last: bool,
-}
-
 impl MailboxWaker {
+    fn report_backlog(&self) {
+        if let Some(record) = self.cell.upgrade().and_then(AnyCell::into_record) {
+            record.mailbox().report_work();
+        }
+    }
+
     fn push_marker(&self, is_last: bool) {
         if let Some(cell) = self.cell.upgrade() {
             cell.push_info(Info::new(StreamMarker { task: self.task, is_last }));
@@ -86,6 +86,10 @@ impl Streams {
         !self.0.lock().is_empty()
     }
 
+    pub(super) fn has_ready(&self) -> bool {
+        self.0.lock().values().any(|stream| stream.waker.is_queued.load(Ordering::Acquire))
+    }
+
     /// Polls a stream once, and returns its item or the event for its end.
     fn poll(&mut self, node: &Node, marker: &StreamMarker, handled: u64) -> Option<Info> {
         let StreamMarker { task, is_last } = *marker;
@@ -100,8 +104,20 @@ impl Streams {
         }
         let waker = Waker::from(Arc::clone(&stream.waker));
         let result = match catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&waker))) {
-            Ok(Poll::Pending) => return None,
+            Ok(Poll::Pending) => {
+                if tokio::task::coop::has_budget_remaining() {
+                    stream.ready_count = 0;
+                } else {
+                    // tokio delays this wake-up, and meanwhile a drain would take the stream for idle.
+                    waker.wake();
+                }
+                return None;
+            }
             Ok(Poll::Ready(Some(item))) => {
+                stream.ready_count += 1;
+                if stream.ready_count == 2 {
+                    stream.waker.report_backlog();
+                }
                 if is_last {
                     let messages = handled - std::mem::replace(&mut stream.handled, handled);
                     (1..messages.min(BATCH_LEN_MAX)).for_each(|_| stream.waker.push_marker(false));
@@ -138,8 +154,13 @@ impl Tasks {
         });
         let cell = Arc::downgrade(cell);
         let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
-        let stream =
-            Attached { poll_item, waker: Arc::clone(&waker), handled: 0, batch_began: None };
+        let stream = Attached {
+            poll_item,
+            waker: Arc::clone(&waker),
+            handled: 0,
+            batch_began: None,
+            ready_count: 0,
+        };
         self.set().streams.0.lock().insert(task, stream);
         waker.wake();
         task

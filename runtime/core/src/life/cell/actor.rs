@@ -13,7 +13,7 @@ use crate::life::activity::Activity;
 use crate::life::arrival::{Cast, Delivery};
 use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
-use crate::life::draining::{self, CheckDrained, SKIP_CHILDREN, SKIP_PENDING_REPLIES};
+use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
 use crate::message::call::pushing::Pushing;
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
@@ -294,15 +294,16 @@ impl dyn ActorRecord {
         if reason == SKIP_PENDING_REPLIES {
             return mailbox.drain(ExitReason::Shutdown);
         }
-        if reason == SKIP_CHILDREN {
-            if self.awaited_supervisor().is_some() {
-                self.shut_and_drain();
-            }
-            return;
-        }
 
         draining::notify_parent(core);
         if !core.intercept_stop(&reason) && self.drain_with_children().is_none() {
+            self.shut_and_drain();
+        }
+    }
+
+    /// Closes the mailbox of a drained owner that is still waiting for its children.
+    pub(crate) fn skip_children(&self) {
+        if self.awaited_supervisor().is_some() {
             self.shut_and_drain();
         }
     }

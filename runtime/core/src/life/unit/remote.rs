@@ -5,17 +5,14 @@
 //! The answer counts the messages that the members had accepted when the question arrived. Members on two such nodes can give
 //! each other work unseen, so a unit that stops asks again until the counts stay the same.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::task::Waker;
 
 use tokio::sync::oneshot;
 
-use super::workers_among;
 use crate::error::CallError;
-use crate::life::draining::RECHECK_INTERVAL;
+use crate::life::core::Core;
 use crate::life::quiet::{Members, Scope};
-use crate::life::rest::Trail;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
@@ -57,14 +54,18 @@ impl Node {
         let mut answers = Vec::new();
         for parent in parents {
             let from = parent.core().pid().serial();
-            let nodes = parent.core().read_bonds(|bonds| bonds.family.children.nodes.clone());
-            for peer in nodes.iter().flatten().map(|node| self.peer(node)) {
-                if peer.reports_starts() {
-                    answers.push(self.ask_about_children(peer, from, is_stopping));
-                }
+            for peer in self.hosts_below(parent.core()) {
+                answers.push(self.ask_about_children(peer, from, is_stopping));
             }
         }
         answers
+    }
+
+    /// The peers on which an actor has started children, and that can be asked about them.
+    pub(super) fn hosts_below(&self, parent: &Core) -> Vec<Arc<Peer>> {
+        let nodes = parent.read_bonds(|bonds| bonds.family.children.nodes.clone());
+        let peers = nodes.iter().flatten().map(|node| self.peer(node));
+        peers.filter(|peer| peer.knows_extended_headers()).collect()
     }
 
     fn ask_about_children(
@@ -77,7 +78,7 @@ impl Node {
         let node = self.clone();
         self.run(async move {
             peer.flush_lanes(&node).await;
-            if !peer.reports_starts() {
+            if !peer.knows_extended_headers() {
                 return;
             }
 
@@ -102,15 +103,9 @@ impl Node {
         let (node, peer) = (self.clone(), Arc::clone(peer));
         self.run(async move {
             let list = || node.with_descendants(node.children_of_remote(&peer, parent));
-            let accepted = count_accepted(&workers_among(list()));
-            if is_stopping {
-                node.until_quiet(Scope::Children, &|| Some(workers_among(list()))).await;
-            } else {
-                let trail = Trail::of_remote_unit();
-                while trail.finds_work(&node, &list()) {
-                    node.timeout(RECHECK_INTERVAL, pending::<()>()).await;
-                }
-            }
+            let scope = if is_stopping { Scope::Children } else { Scope::Idle };
+            let accepted = count_accepted(&scope.workers_among(&list()));
+            node.until_quiet(scope, &|| Some(list()), None).await;
 
             let answers = node.ask_remote_members(&list(), is_stopping);
             let count = accepted.wrapping_add(sum_of(answers).await);

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::node::Node;
 use crate::remote::carrier::BoxFuture;
+use crate::routing::first::first;
 
 /// Dropping this withdraws the call, unless it is in the mailbox already.
 pub(crate) struct Pushing {
@@ -41,11 +42,8 @@ impl Pushing {
         }
 
         node.run(async move {
-            let is_pushed = poll_fn(|task| match outcome.poll_closed(task) {
-                Poll::Ready(()) => Poll::Ready(false),
-                Poll::Pending => poll_push(task),
-            })
-            .await;
+            let withdrawn = poll_fn(|task| outcome.poll_closed(task).map(|()| false));
+            let is_pushed = first(withdrawn, poll_fn(poll_push)).await;
             let _ = outcome.send(is_pushed);
         });
         pushing

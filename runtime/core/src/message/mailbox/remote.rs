@@ -7,6 +7,7 @@ use super::AnyMailbox;
 use super::state::State;
 use super::waiting::{WaitFor, WaitList};
 use crate::life::arrival::Cast;
+use crate::life::watch::Incoming;
 use crate::message::erased::ActorType;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
@@ -98,7 +99,7 @@ impl AnyMailbox {
         let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(state);
         let taken = arrival.bytes + count * usize::from(self.slot_bytes);
         state.note_pushed(count);
-        state.tell_watches(true);
+        state.tell_watches(Incoming::Remote);
         state.pressure.queue_bytes += bytes;
         let mut verdict = Verdict::Go;
         if !has_room {

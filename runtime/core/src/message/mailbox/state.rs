@@ -1,14 +1,12 @@
 //! The data under a mailbox's lock.
 
-use std::sync::Weak;
-
 use coarsetime::Instant;
 
 use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use crate::lazy::{LazyBox, SmallReason, Unset};
-use crate::life::quiet::Watcher;
+use crate::life::watch::{Incoming, Inlet};
 use crate::ordered::OrdMap;
 
 /// `Q` is a queue of one message type, or `dyn AnyQueue`.
@@ -25,8 +23,8 @@ pub(super) struct State {
     /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
     /// length.
     pub(super) pushed: u64,
-    /// The value of `pushed` at which the next check for room is due. It is 0 while methods are full or calls wait,
-    /// so that every message is checked.
+    /// The value of `pushed` at which the next check for room is due. It is 0 while methods are full, calls wait or
+    /// the mailbox is watched, so that every message is checked.
     pub(super) next_check_at: u64,
     pub(super) is_actor_waiting: bool,
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
@@ -64,8 +62,8 @@ pub(super) struct Pressure {
     /// batch.
     pub(super) queue_bytes: u64,
     pub(super) batch_bytes_each: u64,
-    /// The drains that are told of each message.
-    pub(super) watches: Vec<Weak<dyn Watcher>>,
+    /// The watches that are told of each message and event.
+    pub(super) watches: Vec<Inlet>,
 }
 
 impl Unset for Pressure {
@@ -141,14 +139,14 @@ impl State {
 
     #[inline]
     pub(super) fn is_watched(&self) -> bool {
-        self.pressure.watches.iter().any(|watch| watch.strong_count() > 0)
+        self.pressure.watches.iter().any(Inlet::is_open)
     }
 
     /// Tells the watchers of this mailbox of a message. Every slow path of a sender calls this.
     #[inline]
-    pub(super) fn tell_watches(&self, is_remote: bool) {
-        for watch in self.pressure.watches.iter().filter_map(Weak::upgrade) {
-            watch.note_message(is_remote);
+    pub(super) fn tell_watches(&self, incoming: Incoming<'_>) {
+        for inlet in &self.pressure.watches {
+            inlet.report(incoming);
         }
     }
 

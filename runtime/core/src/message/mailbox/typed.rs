@@ -12,6 +12,7 @@ use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 use super::waiting::Wakeups;
 use super::{AnyMailbox, Arrival, Arrived, Dropped, Item, Overflow, Refused, Shared, Verdict};
 use crate::lazy::SmallReason;
+use crate::life::watch::Incoming;
 use crate::message::queue::Queue;
 use crate::message::trace::TraceContext;
 use crate::reason::ExitReason;
@@ -260,7 +261,7 @@ impl AnyMailbox {
         method: Option<usize>,
         bytes: u64,
     ) -> Result<(), Overflow> {
-        state.tell_watches(bytes > 0);
+        state.tell_watches(if bytes > 0 { Incoming::Remote } else { Incoming::Local });
         let has_bytes = state.has_bytes(bytes, self.handled());
         let outcome = match self.overflow {
             _ if has_bytes && self.has_room_for(method, state) => Ok(()),

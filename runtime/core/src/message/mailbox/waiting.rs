@@ -19,6 +19,7 @@ use super::remote::Paused;
 use super::state::State;
 use super::sync::Ordering;
 use super::{AnyMailbox, AnyQueue, Refused};
+use crate::life::watch::Incoming;
 use crate::message::erased::AnyMessage;
 use crate::message::trace::TraceContext;
 use crate::ordered::OrdMap;
@@ -264,7 +265,7 @@ impl AnyMailbox {
             return false;
         }
         locked.state.note_pushed(1);
-        locked.state.tell_watches(false);
+        locked.state.tell_watches(Incoming::Local);
         message.append_to(&mut locked.queue, trace);
         self.wake(locked);
         true
@@ -291,7 +292,7 @@ impl AnyMailbox {
                 }
                 if self.take_slot(&mut waiter, state) {
                     state.note_pushed(1);
-                    state.tell_watches(false);
+                    state.tell_watches(Incoming::Local);
                     append(&mut locked.queue);
                     self.wake(locked);
                     return Poll::Ready(Ok(()));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Finding, Input, Next, Rounds, Schedule};
+use super::{Finding, Input, Marks, Origin, Outcome, Schedule};
 
 const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
@@ -45,9 +45,39 @@ fn requests_and_the_drain_share_one_reserve() {
 
 #[test]
 fn work_is_done_after_two_quiet_rounds_in_a_row() {
-    let mut rounds = Rounds::default();
-    for finding in [Finding::PassedOn, Finding::Quiet, Finding::Waiting, Finding::Quiet] {
-        assert_ne!(rounds.handle(secs(1), finding), Next::Done);
+    let mut marks = Marks::default();
+    let rounds = [
+        (Origin::Inside, Finding::NoWork, Outcome::PassedOn),
+        (Origin::Outside, Finding::NoWork, Outcome::Quiet),
+        (Origin::Outside, Finding::Occupied, Outcome::Waiting),
+        (Origin::Outside, Finding::Replied, Outcome::Quiet),
+        (Origin::Outside, Finding::NoWork, Outcome::Done),
+    ];
+    for (origin, finding, outcome) in rounds {
+        marks.begin_round();
+        marks.mark(1, origin);
+        for marker in marks.take_due() {
+            marks.on_reached(marker, finding);
+        }
+
+        assert!(marks.is_round_over());
+        assert_eq!(marks.end_round(false), outcome);
     }
-    assert_eq!(rounds.handle(secs(1), Finding::Quiet), Next::Done);
+}
+
+#[test]
+fn a_marker_does_not_clear_the_mark_of_later_work() {
+    for is_new_round in [false, true] {
+        let mut marks = Marks::default();
+        marks.mark(1, Origin::Outside);
+        let early = marks.take_due().remove(0);
+        marks.mark(1, Origin::Inside);
+        if is_new_round {
+            marks.begin_round();
+        }
+
+        marks.take_due();
+        marks.on_reached(early, Finding::NoWork);
+        assert!(marks.is_marked(1) && !marks.is_round_over());
+    }
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use super::Common;
 use crate::actor::info::Info;
 use crate::actor::timing::ActorTimers;
-use crate::life::activity::Activity;
 use crate::life::cell::ActorRecord;
 use crate::life::core::Core;
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
 use crate::life::handoff::Handoff;
 use crate::life::quiet::Scope;
+use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
 impl Common {
@@ -58,7 +58,11 @@ impl Common {
             extras.is_exiting |=
                 extras.handoff.as_ref().is_some_and(|handoff| handoff.is_settling());
         }
-        if !self.awaits_replies() {
+
+        // An instance that is too slow to hand over is killed, so an endless stream would cost it its state.
+        if self.has_ready_items() && !self.handoff().is_some_and(Handoff::is_asked_to_exit) {
+            cell.mailbox().push_info(Info::new(CheckDrained));
+        } else if !self.awaits_replies() {
             cell.core().note_closing();
             self.exit_after_continuations(cell);
             if let Some(handoff) = self.handoff() {
@@ -107,38 +111,32 @@ impl Common {
         }
     }
 
-    /// Holds back a due timer if a drain asks for that, and no caller or reader may be waiting for the timer.
-    pub(super) fn holds_back(&self, cell: &dyn ActorRecord, info: &Info) -> bool {
-        let Some(owed) = self.owed() else { return false };
-        owed.watch.upgrade().is_some_and(|watch| watch.holds_timers())
-            && !cell.activity().is_some_and(Activity::is_built_in)
-            && !owed.calls.has_any()
-            && !self.has_working_streams()
-            && cell.fill().postponed == 0
-            && self.timers().is_some_and(|timers| timers.hold_back(info))
+    /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
+    fn on_marker(&mut self, cell: &dyn ActorRecord, mut mark: DrainMarker) {
+        let DrainMarker::Round(marker) = &mut mark else { return };
+        let may_reply = marker.scope == Scope::Node || self.has_tasks_or_timers();
+        let awaits_replies = may_reply && self.owed().is_some_and(|owed| owed.calls.has_any());
+
+        if self.is_occupied(cell, marker.scope) {
+            marker.finding = Finding::Occupied;
+        } else if awaits_replies {
+            marker.finding = Finding::Replied;
+        }
+        if awaits_replies {
+            self.deferred().calls.keep(mark);
+        }
     }
 
-    /// Reports the work that is left to a round, and keeps its marker until the actor has sent the replies that it owes.
-    fn on_marker(&mut self, cell: &dyn ActorRecord, marker: DrainMarker) {
-        let DrainMarker::Round { watch, .. } = &marker else { return };
-        let Some(watch) = watch.upgrade() else { return };
-        if self.timers().is_some() {
-            self.deferred().watch = Arc::downgrade(&watch);
-        }
+    fn is_occupied(&self, cell: &dyn ActorRecord, scope: Scope) -> bool {
+        let has_postponed = cell.fill().postponed > 0;
+        (self.has_working_streams() && scope != Scope::Owner)
+            || self.has_ready_items()
+            || (has_postponed && self.has_tasks())
+            || (scope == Scope::Idle && (has_postponed || cell.core().is_busy()))
+    }
 
-        let has_streams = self.has_working_streams() && watch.scope != Scope::Owner;
-        if has_streams || (self.has_tasks() && cell.fill().postponed > 0) {
-            watch.note_waiting_work();
-        }
-
-        if self.has_continuations() {
-            self.deferred().continuations.keep(marker.clone());
-        }
-
-        let may_reply = watch.scope == Scope::Node || self.has_tasks_or_timers();
-        if may_reply && self.owed().is_some() {
-            self.deferred().calls.keep(marker);
-        }
+    fn has_ready_items(&self) -> bool {
+        self.started.get().is_some_and(|started| started.tasks.has_ready_items())
     }
 
     fn has_working_streams(&self) -> bool {
