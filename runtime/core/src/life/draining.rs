@@ -33,7 +33,7 @@ pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone)]
 pub(crate) enum DrainMarker {
     /// A [watch](super::watch) asks whether the actor has work.
-    Round(Marker),
+    Round(Arc<Marker>),
     /// The actor itself is being drained.
     Drain(Weak<dyn AnyCell>),
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
 use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
-use crate::life::watch::Watch;
+use crate::life::watch::{Incoming, Watch};
 use crate::node::Node;
 use crate::ordered::OrdSet;
 use crate::proto::stop::Outcome;
@@ -54,7 +54,7 @@ impl Node {
         if self.is_draining()
             && let Some(record) = current_actor().and_then(|actor| self.cell(actor)?.into_record())
         {
-            record.mailbox().report_work();
+            record.mailbox().report(Incoming::Work);
         }
     }
 

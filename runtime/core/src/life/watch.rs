@@ -150,7 +150,7 @@ impl Watch {
         let fill = cell.fill();
         let is_idle = || fill.is_waiting && fill.postponed == 0 && !cell.core().is_busy();
         if self.scope != Scope::Idle || !is_idle() {
-            cell.push_info(Info::new(DrainMarker::Round(marker)));
+            cell.push_info(Info::new(DrainMarker::Round(Arc::new(marker))));
         }
     }
 }

@@ -162,9 +162,9 @@ impl AnyMailbox {
         state.next_check_at = 0;
     }
 
-    /// Tells the watches that the actor has work that passes through no mailbox.
-    pub(crate) fn report_work(&self) {
-        self.locked.lock().state.tell_watches(Incoming::Work);
+    /// Tells the watches of work that passes through no mailbox.
+    pub(crate) fn report(&self, incoming: Incoming<'_>) {
+        self.locked.lock().state.tell_watches(incoming);
     }
 
     /// Whether the actor was asked to stop after the current message.

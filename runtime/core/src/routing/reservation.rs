@@ -64,7 +64,12 @@ impl ChildAddress {
     }
 
     pub(crate) fn has_queued_casts(&self, node: &Node) -> bool {
-        self.local_routers(node).iter().any(|router| router.queued() > 0)
+        let routers = if let Self::ClusterName(name) = self {
+            node.routers_of(&Space::Cluster(singletons()), name)
+        } else {
+            self.local_routers(node)
+        };
+        routers.iter().any(|router| router.queued() > 0)
     }
 
     pub(super) fn wake_routers(&self, node: &Node) {

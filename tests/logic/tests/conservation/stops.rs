@@ -80,6 +80,20 @@ fn the_endless_streams_of_remote_children_share_the_time_of_their_unit() {
     });
 }
 
+#[test]
+fn a_unit_waits_for_restarts_at_any_depth_and_for_the_tasks_of_remote_children() {
+    let case = |stop, address, load| Case::new(stop, address, load, Clock::Virtual, 1);
+    for case in [
+        case(Stop::CrashOfOwner, Address::OwnedChild, Load::Restart),
+        case(Stop::CrashOfOwner, Address::Child, Load::Restart),
+        Case { has_request: true, ..case(Stop::IdleOwner, Address::PlacedChild, Load::Finite) },
+    ] {
+        World::seeds(1)
+            .allow_nondeterminism()
+            .run(async |world| Ok(run_in_world(&world, case).await?));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "second tier"]
 async fn work_is_conserved_in_stops_on_four_threads_over_tcp() {

@@ -1,5 +1,7 @@
 //! A planned stop finishes the accepted work, takes about as long as that work, and ends by its deadline.
 
+mod chains;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -87,6 +89,24 @@ impl Stage {
         if left.0 > 1 {
             cx.node().notify(cx.pid().any(), Countdown(left.0 - 1));
         }
+    }
+
+    #[cast]
+    fn read_for_ever(&self, cx: &mut Cx<Self>) {
+        cx.stream(futures_util::stream::repeat_with(|| Countdown(1)));
+    }
+
+    /// Reads a stream that yields `burst` items after each pause.
+    #[cast]
+    fn read_bursts(&self, pause: Duration, burst: u32, cx: &mut Cx<Self>) {
+        let (items, mut queue) = tokio::sync::mpsc::channel(100);
+        cx.stream(futures_util::stream::poll_fn(move |task| queue.poll_recv(task)));
+        tokio::spawn(async move {
+            sleep(pause).await;
+            while (0..burst).all(|_| items.try_send(Countdown(1)).is_ok()) {
+                sleep(pause).await;
+            }
+        });
     }
 
     #[cast]
@@ -363,5 +383,94 @@ fn a_request_reaches_a_singleton_whose_node_has_stopped_at_the_same_time() {
         let _requests = b.drain_with_requests();
         a.shutdown().await;
         assert_eq!(b.names().get::<Desk>("desk").hops().await, Ok(0));
+    });
+}
+
+#[test]
+fn periodic_streams_do_not_hold_up_a_drain_although_some_reader_is_always_busy() {
+    simulate(async |world| {
+        let (node, tally) = (draining(&world).await, Arc::default());
+        for _ in 0..3 {
+            stage(&node, &tally).await.read_bursts(ms(150), 1).unwrap();
+            sleep(ms(200)).await;
+        }
+        let took = time_of(node.shutdown()).await;
+        assert!(took < secs(1), "{took:?}");
+    });
+}
+
+#[test]
+fn a_drain_waits_for_a_backlog_that_a_stream_gets_meanwhile() {
+    simulate(async |world| {
+        let (node, tally) = (draining(&world).await, Arc::default());
+        let other = stage(&node, &Arc::default()).await;
+        other.bounce(other.clone(), 45).unwrap();
+        stage(&node, &tally).await.read_bursts(secs(4), 30).unwrap();
+
+        node.shutdown().await;
+        assert_eq!(tally.hops.load(SeqCst), 30);
+    });
+}
+
+#[test]
+fn the_reader_of_an_endless_stream_terminates_by_the_deadline() {
+    for how in ["shutdown", "drain", "owner"] {
+        simulate(async |world| {
+            let (node, tally) = (draining(&world).await, Arc::default());
+            let owner = stage(&node, &tally).await;
+            let reader = owner.own().await.unwrap();
+            let exit = node.monitor(&reader);
+            reader.read_for_ever().unwrap();
+
+            let took = match how {
+                "shutdown" => time_of(node.shutdown_within(secs(6))).await,
+                "drain" => time_of(node.drain(&reader, secs(6))).await,
+                _ => time_of(node.stop_within(&owner, ExitReason::Shutdown, secs(30))).await,
+            };
+            assert_eq!(exit.await.reason, ExitReason::Shutdown, "{how}");
+            assert!((secs(4)..secs(6)).contains(&took), "{how}: {took:?}");
+        });
+    }
+}
+
+#[test]
+fn keys_move_after_the_accepted_work() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+        for node in [&a, &b] {
+            supervise(node, Keyed::<Desk>::by(|_| ms(0)).shards(1).into_child("desks")).await;
+            sleep(ms(500)).await;
+        }
+        let exit = a.monitor(&a.keyed::<Desk>("desks").get("x").pid().await.unwrap());
+        let tally = Arc::default();
+        let worker = stage(&a, &tally).await;
+        worker.bounce(worker.clone(), 30).unwrap();
+
+        tokio::join!(a.shutdown(), async {
+            exit.await;
+            assert_eq!(tally.hops.load(SeqCst), 30);
+        });
+    });
+}
+
+#[starlings::remote(name = "test.stopping.double")]
+async fn double(number: u32) -> u32 {
+    2 * number
+}
+
+#[test]
+fn requests_under_way_run_functions_and_spawn_actors_on_a_node_that_stops_too() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| {
+            builder.drain_within(secs(30)).spawnable::<Desk>().runnable(double)
+        })
+        .await;
+        let _requests = [a.drain_with_requests(), b.drain_with_requests()];
+        sleep(secs(5)).await;
+
+        for target in [a.name(), b.name()] {
+            assert_eq!(a.on(target).run(double, 2).await, Ok(4));
+            a.on(target).spawn::<Desk>(ms(0)).await.unwrap();
+        }
     });
 }

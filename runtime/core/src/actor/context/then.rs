@@ -10,6 +10,7 @@ use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
 use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
+use crate::life::watch::Incoming;
 use crate::message::trace::CapturedTrace;
 use crate::panics::caught;
 
@@ -47,7 +48,7 @@ impl<A: Actor> Cx<A> {
         let pending = self.common.deferred().continuations.add();
         let busy = self.busy_with_reply();
         // To a drain that is under way, this is a message from the actor to itself.
-        self.cell.mailbox.report_event();
+        self.cell.mailbox.report(Incoming::Local);
 
         self.task(async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::{StreamMarker, TaskDone, TaskRef, Tasks};
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
+use crate::life::watch::Incoming;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::panics::catch_panic;
@@ -56,7 +57,7 @@ struct MailboxWaker {
 impl MailboxWaker {
     fn report_backlog(&self) {
         if let Some(record) = self.cell.upgrade().and_then(AnyCell::into_record) {
-            record.mailbox().report_work();
+            record.mailbox().report(Incoming::Work);
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) struct Case {
     pub(super) has_idle_streams: bool,
     /// Periodic timers send casts, so often that some stage is always in a handler.
     pub(super) has_timers: bool,
-    /// A call is under way, whose task outlasts the items and then calls the last stage.
+    /// A call is under way, whose task outlasts the items and then calls the last stage, unless that stage has the call.
     pub(super) has_request: bool,
 }
 
@@ -52,6 +52,10 @@ pub(super) enum Stop {
 pub(super) enum Load {
     None,
     Finite,
+    /// Finite work, whose last steps leave items in a `cx.stream`. Each stage also reads a periodic stream.
+    Backlogs,
+    /// Finite work for a last stage that crashes during the stop, and backs off while its `Ref` holds the items.
+    Restart,
     /// Finite work, for which the stop has only one second.
     Hurried,
     EndlessMessages,
@@ -75,10 +79,12 @@ impl Stop {
 
     pub(super) fn other_loads(self) -> &'static [Load] {
         if self == Self::IdleOwner {
-            return &[Load::None, Load::HangingTerminate];
+            return &[Load::None, Load::Backlogs, Load::Restart, Load::HangingTerminate];
         }
         &[
             Load::None,
+            Load::Backlogs,
+            Load::Restart,
             Load::Hurried,
             Load::EndlessMessages,
             Load::EndlessStreams,
@@ -96,6 +102,12 @@ impl Stop {
     }
 }
 
+impl Load {
+    pub(super) fn is_finite(self) -> bool {
+        matches!(self, Self::None | Self::Finite | Self::Backlogs | Self::Restart)
+    }
+}
+
 impl Case {
     pub(super) fn new(stop: Stop, address: Address, load: Load, clock: Clock, seed: u64) -> Self {
         let mut random =
@@ -110,7 +122,7 @@ impl Case {
             has_helpers: random.below(2) == 0,
             // An actor that owes a reply is not passivated.
             has_idle_streams: random.below(2) == 0 && stop != Stop::IdleOwner,
-            has_timers: random.below(2) == 0,
+            has_timers: random.below(2) == 0 && !matches!(load, Load::Backlogs | Load::Restart),
             has_request: random.below(2) == 0 && load == Load::Finite,
         }
     }
@@ -138,6 +150,14 @@ impl Case {
         self.has_owner() || !matches!(self.stop, Stop::Supervisor | Stop::NodeWithoutDrain)
     }
 
+    pub(super) fn crashes(self, stage: usize) -> bool {
+        let is_awaited = self.drains() && self.stop != Stop::Actor && !self.has_successors();
+        stage == LAST_STAGE
+            && self.load == Load::Restart
+            && self.address != Address::Pid
+            && is_awaited
+    }
+
     pub(super) fn hangs(self, stage: usize) -> bool {
         stage == HANGING_STAGE && matches!(self.load, Load::HangingHandler | Load::HangingTerminate)
     }
@@ -148,7 +168,7 @@ impl Case {
             ms(4)
         } else if self.load == Load::Hurried && self.stop.is_of_node() {
             // A stop interrupts no handler, so one of each stage must fit into the reserve.
-            ms(50)
+            ms(if std::env::var("H").is_ok() { 100 } else { 50 })
         } else {
             ms(100)
         }

@@ -2,7 +2,7 @@
 
 use starlings::prelude::*;
 use starlings::supervision::{Shutdown, SupervisorSpec};
-use starlings::until;
+use starlings::{Backoff, until};
 use starlings_fixtures::{DEADLINE, secs, supervise};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -123,7 +123,10 @@ impl Pipeline<'_> {
             spec::<Stage>(stage)
         };
         let name = stage.to_string();
-        let child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
+        let mut child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
+        if self.case.crashes(stage) {
+            child = child.backoff(Backoff::new(secs(4), secs(4)));
+        }
 
         match self.case.address {
             Address::Pid | Address::Key => child,
@@ -177,7 +180,8 @@ impl Pipeline<'_> {
             return None;
         }
 
-        let stage = self.shared.pid(self.client(), 0);
+        let is_remote = self.case.address == Address::PlacedChild && self.case.stop.is_of_owner();
+        let stage = self.shared.pid(self.client(), if is_remote { LAST_STAGE } else { 0 });
         let reply = stage.request().timeout(DEADLINE).send();
         stage.ping().timeout(DEADLINE).await.unwrap();
         Some(tokio::spawn(async move {
@@ -187,6 +191,9 @@ impl Pipeline<'_> {
 
     async fn send_items(&self) {
         self.shared.ledger.lock().is_loaded = true;
+        if self.case.crashes(LAST_STAGE) {
+            self.shared.pid(self.client(), LAST_STAGE).fail().unwrap();
+        }
         if self.case.load != Load::None {
             let (count, steps_left) = if self.case.stop == Stop::Actor { (20, 1) } else { (3, 12) };
             for _ in 0..count {

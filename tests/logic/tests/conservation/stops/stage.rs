@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 
+use futures_util::stream;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
@@ -41,6 +42,8 @@ pub(super) struct Ledger {
     pub(super) is_loaded: bool,
     /// A cast's id is its index.
     pub(super) casts: Vec<Cast>,
+    /// The items that wait in the streams of stages.
+    pub(super) unread_count: usize,
     /// Each running handler holds a clone.
     pub(super) handlers: Arc<()>,
     pub(super) instances: Vec<Instance>,
@@ -86,6 +89,12 @@ struct Helper;
 
 #[derive(Debug)]
 struct Tick;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Read {
+    Backlog,
+    Periodic,
+}
 
 impl Shared {
     pub(super) fn new(case: Case) -> Self {
@@ -153,6 +162,12 @@ impl Stage {
         if case.has_timers && number != LAST_STAGE {
             cx.send_every(case.step_time() * 2, || Tick);
         }
+        if case.load == Load::Backlogs {
+            cx.stream(stream::unfold((), move |()| async move {
+                sleep(case.step_time() * 2).await;
+                Some((Read::Periodic, ()))
+            }));
+        }
 
         let has_inherited = case.has_successors() && cx.handed_on::<usize>().is_ok();
         let me = cx.pid();
@@ -183,6 +198,10 @@ impl Stage {
 
         let Item::Work { mut steps_left } = item else { return };
         ledger.lock().last_work_at = Some(Instant::now());
+        if case.load == Load::Backlogs && steps_left <= 1 {
+            ledger.lock().unread_count += 10;
+            cx.stream(stream::iter([Read::Backlog; 10]));
+        }
         if steps_left == 0 {
             return;
         }
@@ -191,6 +210,22 @@ impl Stage {
         }
         let next = if steps_left == 0 { LAST_STAGE } else { 1 - self.number };
         self.shared.send(cx.node(), next, Item::Work { steps_left });
+    }
+
+    #[info]
+    async fn read(&mut self, item: Read) {
+        if item == Read::Backlog {
+            sleep(self.shared.case.step_time() / 4).await;
+            let mut ledger = self.shared.ledger.lock();
+            ledger.unread_count -= 1;
+            ledger.last_work_at = Some(Instant::now());
+        }
+    }
+
+    #[cast]
+    async fn fail(&mut self) -> Result<(), &'static str> {
+        sleep(self.shared.case.step_time() * 5).await;
+        Err("a planned crash")
     }
 
     #[info]
@@ -203,9 +238,10 @@ impl Stage {
     #[call]
     fn request(&mut self, reply: Reply<Result<(), String>>, cx: &mut Cx<Self>) {
         let (shared, node) = (self.shared.clone(), cx.node().clone());
+        let is_last = self.number == LAST_STAGE;
         cx.task(async move {
-            sleep(shared.case.step_time() * 30).await;
-            let outcome = shared.ping(&node, LAST_STAGE).await;
+            sleep(shared.case.step_time() * if is_last { 60 } else { 30 }).await;
+            let outcome = if is_last { Ok(()) } else { shared.ping(&node, LAST_STAGE).await };
             shared.ledger.lock().last_work_at = Some(Instant::now());
             reply.send(outcome);
         });

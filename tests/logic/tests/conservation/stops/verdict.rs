@@ -13,9 +13,6 @@ use crate::case::{Nodes, Step};
 /// How much longer than its work a stop may take, for round trips to the other node.
 const OVERHEAD_MAX: Duration = secs(2);
 
-/// The same for an owner that must first be found idle: for one second, and in several sweeps.
-const IDLE_OVERHEAD_MAX: Duration = secs(4);
-
 pub(super) struct Verdict<'a> {
     pub(super) case: Case,
     pub(super) nodes: &'a Nodes,
@@ -44,10 +41,14 @@ impl Verdict<'_> {
             return Err(format!("a cast was handled twice: {cast:?}"));
         }
 
-        let has_time =
-            matches!(self.case.load, Load::Finite | Load::EndlessStreams | Load::HangingTerminate);
+        let has_time = self.case.load.is_finite()
+            || matches!(self.case.load, Load::EndlessStreams | Load::HangingTerminate);
         let is_passed_on = self.case.has_successors() && self.case.load == Load::EndlessMessages;
         let must_finish = self.case.drains() && (has_time || is_passed_on);
+        if must_finish && self.ledger.unread_count > 0 {
+            return Err(format!("{} items were left in streams", self.ledger.unread_count));
+        }
+
         let unfinished =
             casts.iter().find(|cast| cast.item != Item::FromTimer && !cast.is_finished);
         match unfinished {
@@ -72,9 +73,7 @@ impl Verdict<'_> {
         }
 
         let idle = self.ended - self.ledger.last_work_at.unwrap_or(self.began);
-        let limit =
-            if self.case.stop == Stop::IdleOwner { IDLE_OVERHEAD_MAX } else { OVERHEAD_MAX };
-        if matches!(self.case.load, Load::None | Load::Finite) && idle > limit + tolerance {
+        if self.case.load.is_finite() && idle > OVERHEAD_MAX + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));
         }
         Ok(())
@@ -96,7 +95,8 @@ impl Verdict<'_> {
 
     fn check_instance(&self, instance: &Instance) -> Step {
         let case = self.case;
-        let is_stopped = instance.is_first && (case.stop != Stop::Actor || instance.stage == 0);
+        let is_at_home = instance.is_first || case.crashes(instance.stage);
+        let is_stopped = is_at_home && (case.stop != Stop::Actor || instance.stage == 0);
         // `Node::drain` kills an actor that runs out of time.
         let is_killed =
             case.hangs(instance.stage) || (case.stop == Stop::Actor && case.load == Load::Hurried);
@@ -105,9 +105,9 @@ impl Verdict<'_> {
             "`terminate` ran too often"
         } else if is_stopped && !is_killed && !instance.has_saved {
             "`terminate` did not save the state"
-        } else if !instance.is_first && !case.has_successors() {
+        } else if !is_at_home && !case.has_successors() {
             "a stage was restarted"
-        } else if !instance.is_first && !is_killed && !instance.has_inherited {
+        } else if !is_at_home && !is_killed && !instance.has_inherited {
             "the state was not handed over"
         } else {
             return Ok(());

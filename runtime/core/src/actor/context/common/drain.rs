@@ -114,13 +114,18 @@ impl Common {
     /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
     fn on_marker(&mut self, cell: &dyn ActorRecord, mut mark: DrainMarker) {
         let DrainMarker::Round(marker) = &mut mark else { return };
+        let Some(marker) = Arc::get_mut(marker) else { return };
         let may_reply = marker.scope == Scope::Node || self.has_tasks_or_timers();
         let awaits_replies = may_reply && self.owed().is_some_and(|owed| owed.calls.has_any());
 
         if self.is_occupied(cell, marker.scope) {
             marker.finding = Finding::Occupied;
-        } else if awaits_replies {
+        } else if awaits_replies || self.has_continuations() {
             marker.finding = Finding::Replied;
+        }
+
+        if self.has_continuations() {
+            self.deferred().continuations.keep(mark.clone());
         }
         if awaits_replies {
             self.deferred().calls.keep(mark);
