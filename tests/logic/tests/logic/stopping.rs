@@ -454,7 +454,7 @@ fn keys_move_after_the_accepted_work() {
 }
 
 #[starlings::remote(name = "test.stopping.double")]
-async fn double(number: u32) -> u32 {
+fn double(number: u32) -> u32 {
     2 * number
 }
 
@@ -462,7 +462,7 @@ async fn double(number: u32) -> u32 {
 fn requests_under_way_run_functions_and_spawn_actors_on_a_node_that_stops_too() {
     simulate(async |world| {
         let [a, b] = mesh(&world, ["a", "b"], |builder| {
-            builder.drain_within(secs(30)).spawnable::<Desk>().runnable(double)
+            builder.drain_within(secs(30)).spawnable::<Desk>().function(double)
         })
         .await;
         let _requests = [a.drain_with_requests(), b.drain_with_requests()];
