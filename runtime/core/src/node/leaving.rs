@@ -209,8 +209,9 @@ impl Node {
 
     /// Lets keyed actors stay for the rest of the accepted work, unless other nodes add to it, which only later phases stop.
     async fn finish_work_before_moves(&self) {
-        if self.0.has_routed_actors.load(Ordering::Relaxed) && !self.nodes().is_empty() {
-            let actors = self.program_actors();
+        let actors = self.program_actors();
+        let mut handoffs = actors.iter().filter_map(|cell| cell.core().handoff());
+        if !self.nodes().is_empty() && handoffs.any(|handoff| handoff.recipient().kind.is_some()) {
             first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;
         }
     }

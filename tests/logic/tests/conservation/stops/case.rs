@@ -14,6 +14,9 @@ pub(super) const LAST_STAGE: usize = 2;
 /// The stage that hangs, if the load says so.
 pub(super) const HANGING_STAGE: usize = 0;
 
+/// How long an idle owner stays active before its stop begins.
+pub(super) const IDLE_TIME: Duration = secs(1);
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Case {
     pub(super) stop: Stop,
@@ -120,8 +123,10 @@ impl Case {
             first_to_start: random.pick(&[0, 1, LAST_STAGE]),
             head_start: ms(random.pick(&[0, 0, 1, 20])),
             has_helpers: random.below(2) == 0,
-            // An actor that owes a reply is not passivated.
-            has_idle_streams: random.below(2) == 0 && stop != Stop::IdleOwner,
+            // An actor that owes a reply is not passivated, and a stream that it reads may feed one that it serves.
+            has_idle_streams: random.below(2) == 0
+                && stop != Stop::IdleOwner
+                && load != Load::Backlogs,
             has_timers: random.below(2) == 0 && !matches!(load, Load::Backlogs | Load::Restart),
             has_request: random.below(2) == 0 && load == Load::Finite,
         }
@@ -168,7 +173,7 @@ impl Case {
             ms(4)
         } else if self.load == Load::Hurried && self.stop.is_of_node() {
             // A stop interrupts no handler, so one of each stage must fit into the reserve.
-            ms(if std::env::var("H").is_ok() { 100 } else { 50 })
+            ms(50)
         } else {
             ms(100)
         }

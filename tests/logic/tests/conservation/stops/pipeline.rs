@@ -7,7 +7,7 @@ use starlings_fixtures::{DEADLINE, secs, supervise};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::case::{Case, LAST_STAGE, Load, Stop};
+use super::case::{Case, IDLE_TIME, LAST_STAGE, Load, Stop};
 use super::stage::{Item, KIND, Owner, OwnerMethods as _, Shared, Stage, StageMethods as _};
 use super::verdict::{Verdict, is_settled};
 use crate::addresses::Address;
@@ -92,7 +92,7 @@ impl Pipeline<'_> {
         if matches!(case.stop, Stop::Owner | Stop::CrashOfOwner) {
             home.spawn::<Owner>(()).timeout(DEADLINE).await.unwrap().any().clone()
         } else if matches!(case.stop, Stop::IdleOwner | Stop::PassivationOfOwner) {
-            let idle = if case.stop == Stop::IdleOwner { secs(1) } else { DEADLINE };
+            let idle = if case.stop == Stop::IdleOwner { IDLE_TIME } else { DEADLINE };
             supervise(home, Keyed::<Owner>::by(|_| ()).shards(1).idle(idle).into_child("owners"))
                 .await;
             home.keyed::<Owner>("owners").get("owner").pid().await.unwrap().any().clone()
@@ -125,7 +125,7 @@ impl Pipeline<'_> {
         let name = stage.to_string();
         let mut child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
         if self.case.crashes(stage) {
-            child = child.backoff(Backoff::new(secs(4), secs(4)));
+            child = child.backoff(Backoff::new(secs(3), secs(3)));
         }
 
         match self.case.address {
@@ -180,7 +180,8 @@ impl Pipeline<'_> {
             return None;
         }
 
-        let is_remote = self.case.address == Address::PlacedChild && self.case.stop.is_of_owner();
+        let is_remote =
+            self.case.address == Address::PlacedChild && self.case.stop == Stop::IdleOwner;
         let stage = self.shared.pid(self.client(), if is_remote { LAST_STAGE } else { 0 });
         let reply = stage.request().timeout(DEADLINE).send();
         stage.ping().timeout(DEADLINE).await.unwrap();

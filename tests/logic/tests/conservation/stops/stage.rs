@@ -215,7 +215,7 @@ impl Stage {
     #[info]
     async fn read(&mut self, item: Read) {
         if item == Read::Backlog {
-            sleep(self.shared.case.step_time() / 4).await;
+            sleep(self.shared.case.step_time() / 10).await;
             let mut ledger = self.shared.ledger.lock();
             ledger.unread_count -= 1;
             ledger.last_work_at = Some(Instant::now());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use starlings_fixtures::secs;
 use tokio::time::Instant;
 
-use super::case::{Case, Load, Stop};
+use super::case::{Case, IDLE_TIME, Load, Stop};
 use super::stage::{Instance, Item, Ledger, Shared};
 use crate::case::{Nodes, Step};
 
@@ -24,7 +24,9 @@ pub(super) struct Verdict<'a> {
 /// Whether each accepted cast has been handled or reported.
 pub(super) fn is_settled(nodes: &Nodes, shared: &Shared) -> bool {
     let ledger = shared.ledger.lock();
-    Arc::strong_count(&ledger.handlers) == 1 && count_dropped(&ledger) <= count_reported(nodes)
+    Arc::strong_count(&ledger.handlers) == 1
+        && (ledger.unread_count == 0 || !shared.case.drains())
+        && count_dropped(&ledger) <= count_reported(nodes)
 }
 
 impl Verdict<'_> {
@@ -73,7 +75,8 @@ impl Verdict<'_> {
         }
 
         let idle = self.ended - self.ledger.last_work_at.unwrap_or(self.began);
-        if self.case.load.is_finite() && idle > OVERHEAD_MAX + tolerance {
+        let delay = if self.case.stop == Stop::IdleOwner { IDLE_TIME } else { Duration::ZERO };
+        if self.case.load.is_finite() && idle > delay + OVERHEAD_MAX + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));
         }
         Ok(())

@@ -33,7 +33,7 @@ struct Relay {
 #[derive(Debug)]
 struct Due;
 
-#[actor(name = "test.chains.origin")]
+#[actor(name = "test.chains.origin", spawnable = false)]
 impl Origin {
     fn init(tally: Arc<Tally>) -> Self {
         Self(tally)
@@ -52,7 +52,7 @@ impl Origin {
     }
 }
 
-#[actor(name = "test.chains.relay")]
+#[actor(name = "test.chains.relay", spawnable = false)]
 impl Relay {
     fn init(origin: Address, tally: Arc<Tally>) -> Self {
         Self { origin, tally }
