@@ -35,7 +35,7 @@ impl Detector {
 
     /// Fails if the peer could not use what was encoded.
     pub(crate) fn check(&self, reader: &Peer) -> Result<(), Refused> {
-        if self.has_found() && reader.has_session() && !reader.reports_starts() {
+        if self.has_found() && reader.has_session() && !reader.knows_extended_headers() {
             return Err(refusal(reader));
         }
         Ok(())

@@ -41,7 +41,7 @@ impl Supervisor {
 
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
-        if cx.cell().core().may_be_owned {
+        if self.may_be_owned {
             self.branch.addresses.add(key, &spec, cx.node());
             if let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown {
                 self.branch.shutdown_times.lock().insert(key, time);
@@ -103,7 +103,7 @@ impl Supervisor {
         for output in outbox {
             self.perform(output, cx);
         }
-        if cx.cell().core().may_be_owned {
+        if self.may_be_owned {
             let due = self.state.deadline().filter(|_| self.cancels.is_empty());
             *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
         }
