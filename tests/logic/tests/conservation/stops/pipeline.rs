@@ -2,12 +2,12 @@
 
 use starlings::prelude::*;
 use starlings::supervision::{Shutdown, SupervisorSpec};
-use starlings::until;
+use starlings::{Backoff, until};
 use starlings_fixtures::{DEADLINE, secs, supervise};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::case::{Case, LAST_STAGE, Load, Stop};
+use super::case::{Case, IDLE_TIME, LAST_STAGE, Load, Stop};
 use super::stage::{Item, KIND, Owner, OwnerMethods as _, Shared, Stage, StageMethods as _};
 use super::verdict::{Verdict, is_settled};
 use crate::addresses::Address;
@@ -92,7 +92,7 @@ impl Pipeline<'_> {
         if matches!(case.stop, Stop::Owner | Stop::CrashOfOwner) {
             home.spawn::<Owner>(()).timeout(DEADLINE).await.unwrap().any().clone()
         } else if matches!(case.stop, Stop::IdleOwner | Stop::PassivationOfOwner) {
-            let idle = if case.stop == Stop::IdleOwner { secs(1) } else { DEADLINE };
+            let idle = if case.stop == Stop::IdleOwner { IDLE_TIME } else { DEADLINE };
             supervise(home, Keyed::<Owner>::by(|_| ()).shards(1).idle(idle).into_child("owners"))
                 .await;
             home.keyed::<Owner>("owners").get("owner").pid().await.unwrap().any().clone()
@@ -123,7 +123,10 @@ impl Pipeline<'_> {
             spec::<Stage>(stage)
         };
         let name = stage.to_string();
-        let child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
+        let mut child = child.id(name.clone()).shutdown(Shutdown::After(self.case.shutdown_time()));
+        if self.case.crashes(stage) {
+            child = child.backoff(Backoff::new(secs(3), secs(3)));
+        }
 
         match self.case.address {
             Address::Pid | Address::RefToPid | Address::Key => child,
@@ -178,7 +181,9 @@ impl Pipeline<'_> {
             return None;
         }
 
-        let stage = self.shared.pid(self.client(), 0);
+        let is_remote =
+            self.case.address == Address::PlacedChild && self.case.stop == Stop::IdleOwner;
+        let stage = self.shared.pid(self.client(), if is_remote { LAST_STAGE } else { 0 });
         let reply = stage.request().timeout(DEADLINE).send();
         stage.ping().timeout(DEADLINE).await.unwrap();
         Some(tokio::spawn(async move {
@@ -188,6 +193,9 @@ impl Pipeline<'_> {
 
     async fn send_items(&self) {
         self.shared.ledger.lock().is_loaded = true;
+        if self.case.crashes(LAST_STAGE) {
+            self.shared.pid(self.client(), LAST_STAGE).fail().unwrap();
+        }
         if self.case.load != Load::None {
             let (count, steps_left) = if self.case.stop == Stop::Actor { (20, 1) } else { (3, 12) };
             for _ in 0..count {
