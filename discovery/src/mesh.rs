@@ -120,7 +120,7 @@ impl Effects<State> for Dialler {
             MeshEvent::SeenAt(address) if is_local(address.ip()) => {}
             MeshEvent::SeenAt(address) => {
                 tracing::warn!(node = %node.name(), %address,
-                    "peers see this node at an address that does not belong to this machine, as happens behind NAT: if they cannot connect to that address, call `advertise` on the node builder");
+                    "peers see this node at an address that does not belong to this machine, as happens behind NAT: if they cannot connect to that address, call `advertise` on the node builder, or set STARLINGS_ADVERTISE for the runner");
             }
         }
     }

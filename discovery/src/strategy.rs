@@ -77,7 +77,7 @@ impl LocalNode {
         };
         match self.address.as_deref() {
             Some(address) if is_wildcard(address) => Err(DiscoveryError(format!(
-                "other nodes cannot dial the address {address}: call `advertise` on the node builder"
+                "other nodes cannot dial the address {address}: call `advertise` on the node builder, or set STARLINGS_ADVERTISE for the runner"
             ))),
             address => Ok(address),
         }

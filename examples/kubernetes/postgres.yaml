@@ -1,8 +1,10 @@
 # The program shop.rs on Postgres. Use it instead of shop.yaml.
-# Before the first start, create the secrets, and allow an empty database until tomorrow:
+# Put the shell, `starlings`, into the image too. For the first start, create the secrets, the pods, and then the store:
 #   kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)" \
 #       --from-literal=store='postgres://shop:PASSWORD@db/shop?sslmode=verify-full' \
-#       --from-literal=create-until="$(date -u -d tomorrow +%F)"
+#       --from-literal=token="$(openssl rand -hex 16)"
+#   kubectl apply -f postgres.yaml
+#   kubectl exec deployment/shop -- starlings attach localhost:4040 init
 apiVersion: v1
 kind: Service
 metadata: {name: shop}
@@ -51,7 +53,6 @@ spec:
             - {name: STARLINGS_STORE, valueFrom: {secretKeyRef: {name: shop, key: store}}}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
-            - {name: STARLINGS_CREATE_UNTIL, valueFrom: {secretKeyRef: {name: shop, key: create-until, optional: true}}}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
             - {name: STARLINGS_GRACE_PERIOD, value: "30"}

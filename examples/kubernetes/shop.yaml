@@ -1,7 +1,12 @@
 # Three voters of the program shop.rs, each with a volume for its tables. For a database instead, see postgres.yaml.
-# Before the first start, create the cookie, and allow empty tables until tomorrow:
+# Put the shell, `starlings`, into the image too. For the first start, create the secrets, the pods, and then the tables:
 #   kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)" \
-#       --from-literal=create-until="$(date -u -d tomorrow +%F)"
+#       --from-literal=token="$(openssl rand -hex 16)"
+#   kubectl apply -f shop.yaml
+#   kubectl exec shop-0 -- starlings attach localhost:4040 init
+# Make a backup as follows; restore.yaml restores it.
+#   kubectl exec shop-0 -- starlings attach localhost:4040 backup /backups/shop.backup
+#   kubectl cp shop-0:/backups/shop.backup "shop-$(date +%F-%H%M).backup"
 # To see the observer page, run `kubectl port-forward shop-0 9911` and open http://localhost:9911/#token=TOKEN, where
 # TOKEN is the key `token` of that secret.
 apiVersion: v1
@@ -61,15 +66,14 @@ spec:
             - {name: STARLINGS_STORE, value: /var/lib/shop}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
-            - {name: STARLINGS_CREATE_UNTIL, valueFrom: {secretKeyRef: {name: shop, key: create-until, optional: true}}}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
             - {name: STARLINGS_GRACE_PERIOD, value: "30"}
           startupProbe: {httpGet: {path: /health/startup, port: observer}, periodSeconds: 1, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /health/live, port: observer}, periodSeconds: 5, failureThreshold: 3}
           readinessProbe: {httpGet: {path: /health/ready, port: observer}, periodSeconds: 1, failureThreshold: 2}
-          volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}, {name: data, mountPath: /var/lib/shop}]
-      volumes: [{name: cookie, secret: {secretName: shop}}]
+          volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}, {name: data, mountPath: /var/lib/shop}, {name: backups, mountPath: /backups}]
+      volumes: [{name: cookie, secret: {secretName: shop}}, {name: backups, emptyDir: {}}]
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}

@@ -38,12 +38,15 @@ pub(crate) enum Action {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Args {
     pub(crate) name: String,
+    /// Whether `--name` was left out.
+    pub(crate) is_name_random: bool,
     pub(crate) listen: Option<String>,
     /// The node that commands apply to.
     pub(crate) attach: Option<Peer>,
     pub(crate) connect: Vec<Peer>,
     pub(crate) discover: Vec<String>,
     pub(crate) cookie_file: Option<PathBuf>,
+    pub(crate) tls: Vec<TlsOption>,
     pub(crate) tables: TablesArgs,
     pub(crate) observer: Option<String>,
     pub(crate) hidden: bool,
@@ -54,12 +57,20 @@ pub(crate) struct Args {
     pub(crate) is_one_shot: bool,
 }
 
+/// One of the options `--tls-*-file`.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TlsOption {
+    /// The variable that it overrides.
+    pub(crate) variable: String,
+    pub(crate) file: PathBuf,
+}
+
 /// The options `--tables` and `--tables-file`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TablesArgs {
     /// The list of each `--tables`.
     lists: Vec<Vec<String>>,
-    file: Option<PathBuf>,
+    pub(crate) file: Option<PathBuf>,
 }
 
 impl TablesArgs {
@@ -148,7 +159,9 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
         connect.extend(peers.is_empty().then(|| Peer::new(&list)));
         connect.extend(peers.iter().map(|peer| Peer::new(peer)));
     }
-    let name = match text(matches, "name").filter(|name| !name.is_empty()) {
+    let name = text(matches, "name").filter(|name| !name.is_empty());
+    let is_name_random = name.is_none();
+    let name = match name {
         Some(name) => name,
         None if mode == "shell" => return Err("--name must not be empty"),
         None => random_name(mode, attach.as_ref().or_else(|| connect.first())),
@@ -169,11 +182,13 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
         .then(|| [commands_in(&eval.unwrap_or_default()), one_shot(&words)].concat());
     Ok(Args {
         name,
+        is_name_random,
         listen: text(matches, "listen"),
         attach,
         connect,
         discover: texts(matches, "discover"),
         cookie_file: path(matches, "cookie-file"),
+        tls: tls_options(matches),
         tables,
         observer: text(matches, "observer"),
         hidden,
@@ -181,6 +196,14 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
         script,
         is_one_shot,
     })
+}
+
+fn tls_options(matches: &ArgMatches) -> Vec<TlsOption> {
+    let option = |id: &str| {
+        let variable = format!("STARLINGS_{}", id.to_ascii_uppercase().replace('-', "_"));
+        Some(TlsOption { variable, file: path(matches, id)? })
+    };
+    ["tls-cert-file", "tls-key-file", "tls-ca-file"].into_iter().filter_map(option).collect()
 }
 
 /// Names a node that was started without `--name`. The suffix is random, since process ids repeat across containers.

@@ -1,6 +1,7 @@
 //! The subcommands `verify` and `restore`, which work on files and start no node.
 
-use std::path::PathBuf;
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use serde_json::json;
@@ -47,6 +48,10 @@ async fn verify_or_restore(BackupArgs { backup, restore, .. }: &BackupArgs) -> O
         return Ok(answer(verify_backup(backup).await?));
     };
     tables.warning().into_iter().for_each(print_error);
+    if let Some(file) = &tables.file {
+        check_stopped(file)?;
+    }
+
     let config = tables.config().unwrap_or_else(TablesConfig::alone);
     let summary = if *allows_other_cluster {
         config.restore_from_other_cluster(name, backup).await
@@ -54,6 +59,19 @@ async fn verify_or_restore(BackupArgs { backup, restore, .. }: &BackupArgs) -> O
         config.restore(name, backup).await
     };
     Ok(answer(summary?))
+}
+
+/// Fails if the runner has locked the folder of a tables file. The file's own lock would move away with the file.
+fn check_stopped(tables_file: &Path) -> Result<(), Failure> {
+    let folder = File::open(tables_file.with_file_name("."));
+    if folder.is_ok_and(|folder| matches!(folder.try_lock(), Err(TryLockError::WouldBlock))) {
+        let why = format!(
+            "a running service uses the folder of {}, so nothing was restored: stop all nodes, and then move their tables files away",
+            tables_file.display()
+        );
+        return Err(Failure::new("Storage", why));
+    }
+    Ok(())
 }
 
 /// The answer of every command that concerns a backup.

@@ -46,12 +46,12 @@ pub(crate) enum CookieError {
     NotCreated { path: PathBuf, why: io::Error },
     /// The default file does not exist, and a new cookie would not match that of the node to attach to.
     #[error(
-        "the node's cookie is needed, but {0} does not exist: pass --cookie-file or set STARLINGS_COOKIE"
+        "the node's cookie is needed, but {0} does not exist: pass --cookie-file or set STARLINGS_COOKIE_FILE or STARLINGS_COOKIE"
     )]
     Missing(PathBuf),
     /// The home directory is not known.
     #[error(
-        "cannot find the default cookie file, because HOME is not set: pass --cookie-file or set STARLINGS_COOKIE"
+        "cannot find the default cookie file, because HOME is not set: pass --cookie-file or set STARLINGS_COOKIE_FILE or STARLINGS_COOKIE"
     )]
     NoHome,
 }
@@ -105,7 +105,7 @@ fn read(path: &Path) -> Result<Vec<u8>, CookieError> {
     #[cfg(unix)]
     {
         let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
-        if mode & 0o077 != 0 {
+        if mode & 0o077 != 0 && !is_mounted_read_only(&file) {
             let path = path.to_owned();
             return Err(CookieError::OpenToOthers { path, mode });
         }
@@ -117,6 +117,13 @@ fn read(path: &Path) -> Result<Vec<u8>, CookieError> {
         return Err(CookieError::TooLong(path.to_owned()));
     }
     non_empty(cookie, &path.display().to_string())
+}
+
+/// Whether a file is mounted as a container's secrets are, so that nobody can change its mode.
+#[cfg(unix)]
+fn is_mounted_read_only(file: &File) -> bool {
+    use nix::sys::statvfs::{FsFlags, fstatvfs};
+    fstatvfs(file).is_ok_and(|volume| volume.flags().contains(FsFlags::ST_RDONLY))
 }
 
 fn non_empty(cookie: Vec<u8>, place: &str) -> Result<Vec<u8>, CookieError> {

@@ -1,7 +1,7 @@
 //! `starlings shell`: a node with a prompt, for people, and for scripts and tests through a pipe.
 //!
 //! ```text
-//! args, cookie ──▶ main ──▶ node
+//! args, access ──▶ main ──▶ node
 //! input ──line──▶ session ──▶ commands (one table) ──▶ the library
 //!                    │                                    │ events
 //!                 output ◀──answer──            relay ◀───┘ the shell's own actor
@@ -27,12 +27,13 @@
 //! - `verify` and `restore` start no node, and need a regular file. They and `backup` remove their temporary file on
 //!   SIGTERM or Ctrl-C.
 //!
-//! A cookie file must not be accessible to other users, and `attach` never creates one. To attach by name alone, `--name`
-//! must have the same host as that node. `--discover` needs the feature `dns` for SRV records, and `kubernetes` for that
-//! strategy.
+//! The file of `--cookie-file` must be on a read-only mount or inaccessible to other users, and `attach` never creates one.
+//! To attach by name alone, `--name` must have the same host as that node. With an address, `attach` ignores
+//! `STARLINGS_DISCOVER`. `--discover` needs the feature `dns` for SRV records, and `kubernetes` for that strategy.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_types))]
 
+mod access;
 mod args;
 mod backups;
 mod commands;
@@ -56,16 +57,15 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
-use starlings::discovery::{NAMES_PORT, names_at};
+use starlings::discovery::{Hosts, NAMES_PORT, names_at};
 use starlings::inspection::Escaped;
-use starlings::{Node, NodeId, StartNode as _};
+use starlings::{Node, NodeId};
 use starlings_observer::Observer;
 use tracing_subscriber::EnvFilter;
 
 use args::{Action, Args};
 use commands::nodes::Whoami;
 use completion::Cluster;
-use cookie::IfMissing;
 use failure::Failure;
 use input::Input;
 use output::{Output, print, print_aside, print_error};
@@ -245,13 +245,7 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
-    let variable = std::env::var_os("STARLINGS_COOKIE");
-    let if_missing = if args.attach.is_some() { IfMissing::Fail } else { IfMissing::Create };
-    let cookie =
-        cookie::find(args.cookie_file.as_deref(), variable, std::env::home_dir(), if_missing)?;
-    let listen = args.listen.as_deref().unwrap_or(LISTEN);
-    let cookies = std::iter::once(&*cookie).chain(cookie::without_quotes(&cookie));
-    let mut builder = Node::builder(&args.name).listen(listen).cookies(cookies);
+    let mut builder = access::builder(args)?.listen(args.listen.as_deref().unwrap_or(LISTEN));
     if args.hidden {
         builder = builder.hidden();
     }
@@ -259,11 +253,18 @@ async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
     if let Some(tables) = args.tables.config() {
         builder = builder.tables(tables);
     }
-    // A peer without a name adds a strategy, which would keep the node from reading the variable itself.
-    let variable = std::env::var("STARLINGS_DISCOVER").unwrap_or_default();
-    let defaults = variable.split_whitespace().filter(|_| args.discover.is_empty());
-    for url in args.discover.iter().map(String::as_str).chain(defaults) {
+
+    for url in &args.discover {
         builder = builder.discover(url);
+    }
+    if args.attach.as_ref().and_then(Peer::address).is_some() {
+        // The variable may be a service's, with a strategy that this build lacks. Any strategy keeps the node from reading it.
+        builder = builder.discover_by(Hosts::list(""));
+    } else if args.discover.is_empty() {
+        // A peer without a name adds a strategy, which would keep the node from reading the variable itself.
+        for url in std::env::var("STARLINGS_DISCOVER").unwrap_or_default().split_whitespace() {
+            builder = builder.discover(url);
+        }
     }
     for peer in args.attach.iter().chain(&args.connect) {
         builder = peer.keep_connected(builder);

@@ -5,7 +5,6 @@ use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 
 pub const NODES: [&str; 3] = ["a", "b", "c"];
 
@@ -29,8 +28,6 @@ impl LocalCluster {
         };
         let names = NODES.map(|name| format!("{name}@localhost"));
         let addresses = [6, 7, 8].map(|offset| format!("127.0.0.1:{}", self.port + offset));
-        // A demonstration may always start empty.
-        let tomorrow = jiff::Timestamp::now() + Duration::from_secs(24 * 60 * 60);
         command
             .env("HTTP", SocketAddr::new(self.host, self.port + index as u16).to_string())
             .env("STARLINGS_NODE", &names[index])
@@ -40,7 +37,8 @@ impl LocalCluster {
             .env("STARLINGS_NAMES", "off")
             .env("STARLINGS_COOKIE_FILE", self.cookie_file()?)
             .env("STARLINGS_OBSERVER", self.observer(index))
-            .env("STARLINGS_CREATE_UNTIL", tomorrow.strftime("%F").to_string())
+            // A demonstration may always start empty.
+            .env("STARLINGS_CREATE", "always")
             .env("STARLINGS_GRACE_PERIOD", "15");
         Ok(())
     }

@@ -30,6 +30,11 @@ impl Counter {
         cx.persist(&self.0)?;
         Ok(self.0)
     }
+
+    #[call]
+    fn count(&self) -> u64 {
+        self.0
+    }
 }
 
 #[tokio::main]
@@ -38,10 +43,17 @@ async fn main() -> ExitCode {
     let runner = Runner::new("shop").tree(Supervisor::one_for_one().child(counters));
     let service = runner.run(async |node, stop| {
         let address = std::env::var("HTTP").unwrap_or_else(|_| "127.0.0.1:8080".to_owned());
-        let routes = Router::new().route("/{key}", post(add)).with_state(node);
+        let routes = Router::new().route("/{key}", post(add).get(count)).with_state(node);
         axum::serve(TcpListener::bind(address).await?, routes).with_graceful_shutdown(stop).await
     });
     service.await
+}
+
+async fn count(State(node): State<Node>, Path(key): Path<String>) -> (StatusCode, String) {
+    match node.keyed::<Counter>("counters").get(&key).count().await {
+        Ok(count) => (StatusCode::OK, count.to_string()),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    }
 }
 
 async fn add(State(node): State<Node>, Path(key): Path<String>) -> (StatusCode, String) {

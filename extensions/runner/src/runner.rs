@@ -70,7 +70,7 @@ impl Runner {
     /// Keeps jobs and reminders in the database whenever the store is Postgres. Needs the feature `jobs`.
     ///
     /// Otherwise they are in the tables. If a service already has jobs in tables beside its database, copy them first, with
-    /// `copy_jobs_to` of `starlings_jobs::CopyJobs`, or they will not run.
+    /// the database's URL in `STARLINGS_COPY_TO`, or they will not run.
     #[cfg(feature = "jobs")]
     pub const fn jobs_in_postgres(mut self) -> Self {
         self.has_jobs_in_postgres = true;

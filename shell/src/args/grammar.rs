@@ -61,7 +61,7 @@ fn attach() -> Command {
         .args([node, command])
         .args(node_options(&["hidden", "tables", "tables-file"]))
         .mut_arg("cookie-file", |file| {
-            file.help("The file with the cluster's shared secret [default: the variable STARLINGS_COOKIE, or else ~/.starlings.cookie]")
+            file.help("The file with the cluster's shared secret [default: the variable STARLINGS_COOKIE_FILE or STARLINGS_COOKIE, or else ~/.starlings.cookie]")
         })
         .after_help(format!("{ATTACH_EXAMPLES}\n\nCommands:\n\n{}", attached::built_in_help()))
 }
@@ -128,7 +128,10 @@ fn node_options(unlisted: &[&str]) -> impl Iterator<Item = Arg> {
             .action(ArgAction::Append),
         option("discover", "URL", "Find other nodes and connect to them: hosts:ADDRESS,… hosts:FILE dns:NAME:PORT multicast: machine:; can be repeated [default: the variable STARLINGS_DISCOVER]")
             .action(ArgAction::Append),
-        file("cookie-file", "The file with the cluster's shared secret [default: the variable STARLINGS_COOKIE, or else ~/.starlings.cookie, which is created on first use]"),
+        file("cookie-file", "The file with the cluster's shared secret [default: the variable STARLINGS_COOKIE_FILE or STARLINGS_COOKIE, or else ~/.starlings.cookie, which is created on first use]"),
+        file("tls-cert-file", "The certificate for a cluster with TLS, such as that of a node [default: the variable STARLINGS_TLS_CERT_FILE]"),
+        file("tls-key-file", "The certificate's private key [default: the variable STARLINGS_TLS_KEY_FILE]"),
+        file("tls-ca-file", "The trusted certificate authorities [default: the variable STARLINGS_TLS_CA_FILE]"),
         tables(),
         file("tables-file", "Store the tables in this file [default: in memory]"),
         option("observer", "HOST:PORT", "Serve the web page, metrics and health probes; the token is STARLINGS_OBSERVER_TOKEN or random"),

@@ -6,6 +6,7 @@
 //! Microseconds outrun any log that is saved to a disk, and stay below 2⁵³, so a version still fits a JSON number. As
 //! for fencing tokens, the clock must not have been set back.
 
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,7 +49,8 @@ struct Restore {
 
 impl TablesConfig {
     /// Creates the tables file of this configuration from a [backup](crate::Tables::backup). Call it before the node named
-    /// `node` starts, and while no other node of the cluster runs. Needs the feature `durable`.
+    /// `node` starts, and while no other node of the cluster runs. If root calls it, the file gets the owner of its
+    /// folder. Needs the feature `durable`.
     ///
     /// The node starts as the only voter of a new Raft group. Start the other nodes without tables files; they copy the rows
     /// and get their votes. Fencing tokens have a later epoch than those from before the backup. New row versions
@@ -200,7 +202,8 @@ impl Restore {
         if target.try_exists()? {
             return Err(EXISTS.into());
         }
-        let (temporary, _) = Temporary::create(target, self.platform.random())?;
+        let (temporary, file) = Temporary::create(target, self.platform.random())?;
+        give_to_folder_owner(&file, temporary.target());
         Ok(temporary)
     }
 
@@ -248,6 +251,18 @@ impl Restore {
         (Identity { id, group, term: last.term, vote: None, saves: 1 }, head)
     }
 }
+
+/// Lets a service open the file that root has restored for it. Any other user lacks the right, and keeps the file.
+#[cfg(unix)]
+fn give_to_folder_owner(file: &File, path: &Path) {
+    use std::os::unix::fs::{MetadataExt as _, fchown};
+    if let Some(Ok(folder)) = path.parent().map(Path::metadata) {
+        let _ = fchown(file, Some(folder.uid()), Some(folder.gid()));
+    }
+}
+
+#[cfg(not(unix))]
+const fn give_to_folder_owner(_: &File, _: &Path) {}
 
 fn not_first_voter(backup: &Path, first: &str, node: &NodeId) -> TableError {
     let why = format!(

@@ -32,7 +32,7 @@ use crate::saved::durable::copying::{copy_format, copy_rows, has_work, messages_
 use crate::service::Tables;
 use crate::store::{Answer, Loaded, StateKey, Store, StoredState};
 
-const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database; if the database is the current one, remove all states from the tables, on a node without `store`";
+const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database (for the runner, with STARLINGS_COPY_TO); if the database is the current one, remove all states from the tables, on a node without `store`";
 
 /// How far the move to a database has come. It is stored, so variants may only be added at the end.
 #[derive(Debug, Serialize, Deserialize)]
@@ -225,7 +225,7 @@ impl Tables {
             return Ok(uncopied.is_empty());
         };
         Err(TableError::WrongStore(format!(
-            "the tables have states such as {key}, but the database has none: on a node without `store`, copy them with `copy_states_to`, or remove them if they are obsolete"
+            "the tables have states such as {key}, but the database has none: on a node without `store`, copy them with `copy_states_to`, or remove them if they are obsolete; for the runner, set STARLINGS_STORE to the folder and STARLINGS_COPY_TO to the database"
         )))
     }
 }

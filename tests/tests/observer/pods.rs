@@ -144,14 +144,13 @@ impl Pods {
         std::fs::write(folder.path().join("cookie"), "the cookie of the pods").unwrap();
         let mut pods = Self { cables, folder, running: Vec::new(), statuses: Arc::default() };
         assert_eq!(spec("podManagementPolicy", "podManagementPolicy"), "Parallel");
-        let tomorrow = jiff::Timestamp::now() + Duration::from_secs(24 * 60 * 60);
-        let statuses = [0, 1, 2].map(|pod| pods.start(pod, &tomorrow.strftime("%F").to_string()));
+        let statuses = [0, 1, 2].map(|pod| pods.start(pod, "always"));
         statuses.into_iter().for_each(|status| pods.until_ready(status));
         pods.until_peers([2, 2, 2]);
         pods
     }
 
-    fn start(&mut self, pod: usize, create_until: &str) -> Arc<Status> {
+    fn start(&mut self, pod: usize, create: &str) -> Arc<Status> {
         let others = (0..3).filter(|other| *other != pod);
         let places: Vec<_> = others.map(|other| &*self.cables[pod][other].address).collect();
         let [listen, observer, http] = [(); 3].map(|()| free_address().to_string());
@@ -161,7 +160,7 @@ impl Pods {
             ("VOTERS", spec("STARLINGS_VOTERS", "value")),
             ("GRACE_PERIOD", spec("STARLINGS_GRACE_PERIOD", "value")),
             ("STORE", &format!("./{pod}")),
-            ("CREATE_UNTIL", create_until),
+            ("CREATE", create),
             ("COOKIE_FILE", "cookie"),
             ("LISTEN", &listen),
             ("OBSERVER", &observer),

@@ -52,8 +52,6 @@ impl Project {
         let mut command = Command::new(self.program);
         if self.has_voters {
             std::fs::create_dir_all(self.folder.path().join(name)).unwrap();
-            let tomorrow = jiff::Timestamp::now() + Duration::from_secs(24 * 60 * 60);
-            command.env("STARLINGS_CREATE_UNTIL", tomorrow.strftime("%F").to_string());
             command.envs(exported(1)).env("STARLINGS_STORE", format!("./{name}"));
         } else {
             command.env("STARLINGS_STORE", "memory");

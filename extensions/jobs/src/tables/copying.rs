@@ -85,7 +85,7 @@ pub(crate) async fn check_queue_moved(
         return Ok(());
     }
     Err(TableError::WrongStore(format!(
-        "the tables have reminders that the database lacks, such as the job {id}: copy them with `copy_jobs_to` of `starlings_jobs::CopyJobs`"
+        "the tables have reminders that the database lacks, such as the job {id}: copy them with `copy_jobs_to` of `starlings_jobs::CopyJobs`, or set STARLINGS_COPY_TO for the runner"
     )))
 }
 

@@ -155,35 +155,6 @@ async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
     assert_eq!(add(&cluster.services[0]).await, "2");
 }
 
-/// Goal: the shell replaces a dead voter, and a voter that restarts with the old `VOTERS` becomes ready.
-#[tokio::test]
-async fn a_dead_voter_is_replaced_from_an_attached_shell() {
-    let mut cluster = Cluster::new();
-    let (hosts, old, new) =
-        (cluster.hosts(), NAMES.join(","), "a@localhost,b@localhost,d@localhost");
-    let variables = [("DISCOVER", &*hosts), ("VOTERS", &old), ("STORE", "./data")];
-    cluster.start_all(&variables).await;
-    assert_eq!(add(&cluster.services[0]).await, "1");
-    // Dropping a service kills it.
-    cluster.services[2] = Service::new("counters");
-    cluster.addresses[2] = free_address();
-    let renamed = [("NODE", "d@localhost"), ("VOTERS", new)];
-    cluster.start(2, &[&variables[..], &renamed].concat()).ready().await;
-    for command in [&format!("voters set {new}"), "forget c@localhost"] {
-        let mut shell = tokio::process::Command::new(starlings_tests::binary::starlings());
-        shell.args(["attach", &format!("a@localhost={}", cluster.addresses[0]), "--eval", command]);
-        let shell = RefCell::new(shell);
-        let attach = || shell.borrow_mut().env("STARLINGS_COOKIE", COOKIE).status();
-        until(DEADLINE, async || attach().await.unwrap().success()).await.unwrap();
-    }
-    cluster.services[1].logs("the voters of the tables have changed").await;
-    cluster.services[1].logs("node forgotten").await;
-    cluster.services[0].stop().await;
-    assert_eq!(add(&cluster.services[2]).await, "2");
-    cluster.start(0, &variables).ready().await;
-    assert_eq!(add(&cluster.services[0]).await, "3");
-}
-
 #[tokio::test]
 async fn a_rolling_restart_of_three_voters_with_tls_fails_no_request() {
     let mut cluster = Cluster::new();

@@ -7,9 +7,11 @@ mod bank;
 mod common;
 mod deployments;
 mod lifecycle;
+mod procedures;
 mod programs;
 #[expect(dead_code, reason = "these tests need only single servers")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
 #[path = "../../../../tests/logic/tests/logic/runner/shop.rs"]
 mod shop;
+mod site;
