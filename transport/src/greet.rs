@@ -39,17 +39,22 @@ impl Expect {
     }
 }
 
+const USES_TLS: &str = "uses TLS, and this node does not: set STARLINGS_TLS_CERT_FILE, STARLINGS_TLS_KEY_FILE and \
+    STARLINGS_TLS_CA_FILE for the runner or the shell, or give the builder a `TlsPipe`";
+
 /// Reads the bytes of one message.
 pub(crate) async fn receive(connection: &mut Connection, expect: Expect) -> io::Result<Vec<u8>> {
     let length = connection.read.read_u32_le().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > expect.bytes_max() {
-        // A TLS alert begins with its record type, 0x15, and the major version 3.
-        let hint =
-            if length & 0xffff == 0x0315 { ", or has sent a fatal alert of TLS" } else { "" };
-        let why = format!(
-            "a handshake message of {length} bytes is too large: the other end may not be a Starlings node{hint}"
-        );
+        // A TLS record begins with its type and the major version 3. The words "fatal alert" make this a refusal.
+        let why = match length & 0xffff {
+            0x0315 => format!("the peer has sent a fatal alert, because it {USES_TLS}"),
+            0x0316 => format!("the peer {USES_TLS}"),
+            _ => format!(
+                "a handshake message of {length} bytes is too large: the other end may not be a Starlings node"
+            ),
+        };
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
     let mut bytes = vec![0; length];

@@ -46,7 +46,7 @@ impl Conninfo {
         let mut info = Self { unsafe_names, ..Self::default() };
         for (name, bytes) in location.into_iter().chain(options) {
             let value = String::from_utf8_lossy(&bytes).into_owned();
-            let is_ssl = name == "ssl" && value == "true";
+            let is_ssl = name == "ssl" && matches!(&*value, "true" | "require");
             let (name, value) =
                 if is_ssl { ("sslmode".into(), "require".into()) } else { (name, value) };
             info.replaces_host |= name == "host" && info.get("host").is_some();

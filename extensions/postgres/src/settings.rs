@@ -23,6 +23,14 @@ const OWN: &str = "host hostaddr port sslmode sslrootcert sslcert sslkey pool_si
 const UNUSED: &str = "client_encoding fallback_application_name gssdelegation gssencmode gsslib krbsrvname \
     load_balance_hosts sslcompression sslsni target_session_attrs";
 
+/// The parameters that hosted databases add for other clients and their pools. None affects security or the place of the data.
+const OF_OTHER_CLIENTS: &str = "pgbouncer supa workaround uselibpqcompat connection_limit pool pool_mode pool_timeout \
+    pool_max_conns pool_min_conns socket_timeout statement_cache_size prepared_statements prepareThreshold \
+    default_query_exec_mode encoding charset serverVersion reconnect";
+
+/// The parameters with which other clients choose a schema.
+const OF_SCHEMA: &str = "schema currentSchema search_path";
+
 pub(crate) struct Settings {
     /// Each has one host.
     pub(crate) hosts: Vec<Config>,
@@ -113,7 +121,13 @@ fn driver_config(info: &Conninfo) -> Result<Config, String> {
     for (name, value) in info.values.iter().filter(|it| !is_in(OWN, it.0)) {
         let known_as = if name == "keepalives_count" { "keepalives_retries" } else { name };
         let is_word = name.chars().all(|it| it.is_ascii_graphic() && it != '=') && !name.is_empty();
-        if !is_in(UNUSED, name) {
+        if is_in(OF_SCHEMA, name) {
+            if value != "starlings" {
+                return Err(format!(
+                    "the data is always in the schema `starlings`: remove the parameter `{name}`, and give each cluster a database of its own"
+                ));
+            }
+        } else if !is_in(UNUSED, name) && !is_in(OF_OTHER_CLIENTS, name) {
             pairs += &format!(" {known_as}='{}'", value.replace('\\', r"\\").replace('\'', r"\'"));
         } else if !is_in("disable read-write primary utf8", &value.to_lowercase()) {
             // Those values describe what happens anyway.
@@ -122,7 +136,9 @@ fn driver_config(info: &Conninfo) -> Result<Config, String> {
         if !is_word || pairs.parse::<Config>().is_err() {
             let is_safe = is_word && !info.unsafe_names.contains(name);
             let name = if is_safe { &format!("`{name}`") } else { "after the password" };
-            return Err(format!("the parameter {name} is unknown, or has an invalid value"));
+            return Err(format!(
+                "the parameter {name} is unknown, or has an invalid value: correct or remove it"
+            ));
         }
     }
     let mut config = pairs.parse::<Config>().map_err(|error| error.to_string())?;

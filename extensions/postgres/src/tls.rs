@@ -43,7 +43,8 @@ pub(crate) fn connector(info: &Conninfo) -> Result<(SslMode, MakeRustlsConnect),
     let (ssl_mode, checks_chain) = match &*mode {
         "disable" => (SslMode::Disable, false),
         "allow" | "prefer" => (SslMode::Prefer, root_file.is_some()),
-        "require" => (SslMode::Require, root_file.is_some()),
+        // Hosted databases give `no-verify` to users of Node.js.
+        "require" | "no-verify" => (SslMode::Require, root_file.is_some()),
         "verify-ca" | "verify-full" => (SslMode::Require, true),
         _ => {
             return Err(

@@ -93,7 +93,7 @@ impl Server {
     }
 
     pub(crate) fn check(&self, name: &str, need: Need) -> Result<(), DatabaseError> {
-        const WAIVER: &str = "or call `accept_lost_writes`";
+        const WAIVER: &str = "or add `?accept_lost_writes=true` to the URL";
         let why = match need {
             _ if self.is_replica => {
                 return Err(DatabaseError::Unavailable(format!("{name} is a read-only replica")));

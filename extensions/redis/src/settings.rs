@@ -16,6 +16,7 @@ pub(crate) struct Settings {
     pub(crate) name: String,
     /// The password that the program has set.
     pub(crate) password: Mutex<Option<String>>,
+    pub(crate) accepts_lost_writes: bool,
     info: ConnectionInfo,
     /// The parameters that name a file.
     paths: OrdMap<String, String>,
@@ -40,19 +41,24 @@ impl Settings {
         }
         let is_tls = matches!(info.addr(), ConnectionAddr::TcpTls { .. });
         let (mut paths, mut follows_password) = (OrdMap::new(), false);
+        let mut accepts_lost_writes = false;
         for (key, value) in url.query_pairs().filter(|(_, value)| !value.is_empty()) {
             let is_of_tls = is_tls && ["sslrootcert", "sslcert", "sslkey"].contains(&&*key);
             let is_of_socket =
                 url.scheme().ends_with("unix") && ["db", "user", "pass"].contains(&&*key);
             if is_of_tls || key == "password_file" {
                 paths.insert(key.to_string(), value.to_string());
+            } else if key == "accept_lost_writes" {
+                let choice = value.to_lowercase().parse();
+                accepts_lost_writes =
+                    choice.map_err(|_| "`accept_lost_writes` must be `true` or `false`")?;
             } else if !is_of_socket && key != "protocol" {
                 let parameter = if follows_password { "(hidden)" } else { &key };
                 tracing::warn!(store = name, parameter, "{UNUSED}");
             }
             follows_password |= key.contains("pass") && key != "password_file";
         }
-        let settings = Self { name, password: Mutex::default(), info, paths };
+        let settings = Self { name, password: Mutex::default(), accepts_lost_writes, info, paths };
         settings.client().map(|_| settings)
     }
 

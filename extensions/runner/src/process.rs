@@ -3,7 +3,7 @@
 //! Signals are handled on a thread of their own, so a second signal or the end of the grace period ends the process
 //! even if the program has blocked all its threads.
 
-use std::{fmt::Display, io, io::Write as _, time::Duration};
+use std::{fmt::Display, io, io::IsTerminal as _, io::Write as _, time::Duration};
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -26,7 +26,11 @@ pub(crate) fn install_logger() {
     let levels = std::env::var("RUST_LOG").ok().filter(|it| !it.trim().is_empty());
     // A filter that names only the program's modules must not hide why the service is waiting.
     let levels = format!("warn,{}", levels.as_deref().unwrap_or("info"));
-    let logger = tracing_subscriber::fmt().with_env_filter(levels);
+    let mut logger = tracing_subscriber::fmt().with_env_filter(levels);
+    // Any other dependency of the program can enable the colours.
+    if !io::stderr().is_terminal() {
+        logger = logger.with_ansi(false);
+    }
     // With internal errors, an actor that logs would panic once the reader of the output has exited.
     let _ = logger.with_writer(io::stderr).log_internal_errors(false).try_init();
 }

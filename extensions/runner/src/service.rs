@@ -15,9 +15,7 @@ use starlings_core::prelude::*;
 use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{Fallible, Runner, Settings, Stop, creation, process::Process, setup};
-
-const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
+use crate::{Fallible, Runner, Settings, Stop, check, creation, process::Process, setup};
 
 /// A service whose node has started.
 struct Service<'a> {
@@ -34,13 +32,9 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     process: &Process,
     program: impl FnOnce(Node, Stop) -> F,
 ) -> Fallible {
-    let settings = &Settings::parse(&runner.name, std::env::vars_os())?;
+    let Some(settings) = &check::settings(&runner.name, process) else { return Ok(()) };
     process.handle_signals(settings.grace).await?;
-    if cfg!(panic = "abort") {
-        return Err(ABORTS.into());
-    }
     tracing::info!("starting with {settings}");
-    settings.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
     let may_create = settings.is_default_folder || creation::is_allowed(settings)?;
     let (node, migration) = tokio::select! {
         () = process.stopping() => return Ok(()),
@@ -90,7 +84,21 @@ impl Service<'_> {
         let node = self.node.clone();
         let observer = observer.ready("the node works", move || node.check_working().is_ok());
         let token = self.settings.value("OBSERVER_TOKEN");
-        Ok(Some(observer.token_or_random(token).start(self.node).await?))
+        let observing = observer.token_or_random(token).start(self.node).await?;
+
+        let url = observing.url();
+        if token.is_some() {
+            let page = url.split('#').next().unwrap_or_default();
+            tracing::info!(
+                "open the observer at {page}#token=TOKEN with the value of STARLINGS_OBSERVER_TOKEN"
+            );
+        } else {
+            // A random token admits only clients on this machine, and only until the process exits.
+            tracing::info!(
+                "open the observer at {url} on this machine or through a forwarded port; for other machines, set STARLINGS_OBSERVER_TOKEN"
+            );
+        }
+        Ok(Some(observing))
     }
 
     /// Runs the program until it returns, or is cut off.

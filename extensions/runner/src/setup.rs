@@ -7,7 +7,7 @@ use starlings_core::prelude::*;
 use starlings_tables::NoTables;
 
 use crate::database::{self, Migration, Usage};
-use crate::{Fallible, Runner, Settings, settings::TLS_FILES};
+use crate::{Access, Fallible, Runner, Settings};
 
 /// The name of the tables file within its folder. It is the same for all nodes, so that a node finds and refuses the
 /// file of another, instead of starting empty beside it.
@@ -43,7 +43,7 @@ pub(crate) async fn start_node(
 }
 
 /// Returns the path of the tables file. Only the default folder is created, because any other may be mistyped.
-fn file_in(folder: &str, is_default: bool) -> Fallible<PathBuf> {
+pub(crate) fn file_in(folder: &str, is_default: bool) -> Fallible<PathBuf> {
     if is_default {
         let failure =
             |why| format!("cannot create the folder {folder}: {why}; set STARLINGS_STORE");
@@ -64,14 +64,8 @@ fn with_network(mut builder: NodeBuilder, settings: &Settings) -> Fallible<NodeB
     }
     // On loopback, the shell can attach to the node.
     let address = settings.value("LISTEN").unwrap_or("127.0.0.1:0");
-    let read = |path| fs::read(path).map_err(|why| format!("cannot read the cookie {path}: {why}"));
-    let files = settings.list("COOKIE_FILE").map(read).collect::<Result<Vec<_>, _>>()?;
-    // As in the shell, a file takes precedence.
-    let cookie = settings.value("COOKIE").filter(|_| files.is_empty());
-    // The shell authenticates itself with the variable as it is, with any quotes.
-    let literal = cookie.and_then(|it| env::var("STARLINGS_COOKIE").ok().filter(|all| all != it));
-    let texts = cookie.into_iter().chain(literal.as_deref()).map(str::as_bytes);
-    builder = builder.listen(address).cookies(files.iter().map(Vec::as_slice).chain(texts));
+    let access = Access::of_process(settings);
+    builder = builder.listen(address).cookies(access.cookies()?);
     builder = settings.value("ADVERTISE").into_iter().fold(builder, NodeBuilder::advertise);
     builder = settings.list("DISCOVER").fold(builder, NodeBuilder::discover);
     // The builder would read the variable itself, and refuse a pair of empty quotes.
@@ -81,28 +75,12 @@ fn with_network(mut builder: NodeBuilder, settings: &Settings) -> Fallible<NodeB
     if let Some(address) = settings.value("NAMES") {
         builder = builder.port_mapper(address.parse().ok());
     }
-    match TLS_FILES.map(|name| settings.value(name)) {
-        [None, None, None] => Ok(builder),
-        #[cfg(feature = "tls")]
-        [Some(certificate), Some(key), Some(authorities)] => {
-            use starlings_core::pipe::{Binding, Credentials, TlsPipe};
-            // Discovery returns IP addresses, which certificates rarely contain.
-            let credentials = Credentials::load(certificate, key, authorities)?.bind(Binding::Host);
-            tokio::spawn(drive_reloads(credentials.clone()));
-            Ok(builder.pipe(TlsPipe::new(credentials)))
-        }
-        _ => Err("TLS needs the feature `tls` of starlings-runner".into()),
-    }
-}
 
-/// Reads the certificates again and again, because they are renewed while the process runs.
-#[cfg(feature = "tls")]
-async fn drive_reloads(credentials: starlings_core::pipe::Credentials) {
-    loop {
-        // The files are small, and a node with an expired certificate should recover soon after its renewal.
-        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
-        if let Err(error) = credentials.reload() {
-            tracing::warn!(%error, "cannot reload the certificates, so the earlier ones stay in use");
-        }
+    #[cfg(feature = "tls")]
+    if let Some(credentials) = access.credentials()? {
+        let node = settings.value("NODE").unwrap_or_default().to_owned();
+        tokio::spawn(crate::certificate::drive_reloads(credentials.clone(), node));
+        builder = builder.pipe(starlings_core::pipe::TlsPipe::new(credentials));
     }
+    Ok(builder)
 }

@@ -70,7 +70,9 @@ pub enum ObserverError {
 struct ShutdownSignal(tokio::sync::watch::Sender<()>);
 
 impl Observer {
-    /// An observer that will listen on `host:port`. With port 0 the system chooses one: see [`Observing::address`].
+    /// An observer that will listen on `host:port`, or with `:port` on all interfaces.
+    ///
+    /// With port 0 the system chooses one: see [`Observing::address`].
     pub fn new(address: impl Into<String>) -> Self {
         let probes =
             Probes { startup: Vec::new(), ready: Vec::new(), live_within: LIVE_WITHIN_DEFAULT };
@@ -163,7 +165,10 @@ impl Observer {
         });
         let (bound, is_bound) = oneshot::channel();
         let served = Arc::clone(&site);
-        let bind_address = address.trim().to_owned();
+        let bind_address = match address.trim().rsplit_once(':') {
+            Some(("", port)) => format!("0.0.0.0:{port}"),
+            _ => address.trim().to_owned(),
+        };
         let port = Port::of(node);
         let mut shut_down = node.extension(ShutdownSignal::default).0.subscribe();
         std::thread::Builder::new().name("starlings-watch".to_owned()).spawn(move || {

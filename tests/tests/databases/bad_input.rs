@@ -42,6 +42,7 @@ fn a_parameter_that_is_not_obeyed_is_named_in_a_warning() -> Fallible {
         ("host=db password=s3cret load_balance_hosts=random", Some("load_balance_hosts")),
         ("postgres://u:s3cret@db/shop?options=-csearch_path%3Dother", Some("`search_path`")),
         ("redis://:s3cret@cache/2?protocol=resp3", None),
+        ("valkey://:s3cret@cache?accept_lost_writes=true", None),
         ("redis://:s3cret@cache?db=2", Some("parameter=\"db\"")),
         ("redis://:s3cret@cache?ssl=true", Some("parameter=\"ssl\"")),
         ("redis://cache?password=x&s3cret=1", Some("(hidden)")),
@@ -202,7 +203,7 @@ async fn redis_is_refused_for_what_its_settings_cannot_keep() -> Fallible {
         "appendfsync always",
     );
     until(DEADLINE, async || strict.tables().check_ready().is_err()).await?;
-    let lenient = node_with("b@test", Redis::new(&url)?.accept_lost_writes()).await;
+    let lenient = node_with("b@test", Redis::new(&format!("{url}?accept_lost_writes=true"))?).await;
     until(DEADLINE, async || lenient.check_working().is_ok()).await?;
     let tally = lenient.spawn::<Tally>(()).cluster_name("tally").await?;
     assert_eq!(tally.add(1).await??, 1);

@@ -59,8 +59,16 @@ async fn ask<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Failure, String
     let bytes = greet::receive(&mut connection, Expect::Plain).await.map_err(text)?;
     let mut outbox = Vec::new();
     dialler.handle(wire::decode(&bytes), &mut outbox);
-    match outbox.into_iter().next() {
-        Some(Output::Failed(failure)) => Ok(failure),
-        _ => Ok(Failure::Malformed),
+    let Some(Output::Failed(failure)) = outbox.into_iter().next() else {
+        return Ok(Failure::Malformed);
+    };
+
+    // A later dial cannot tell this from an address that has passed to another node.
+    if let Failure::Refused(Refusal::NotThisNode(node)) | Failure::OtherNode(node) = &failure
+        && *node != claim.peer.node
+        && let Some(why) = connection.mismatch(node)
+    {
+        hub.note_failure(address, &why, true);
     }
+    Ok(failure)
 }

@@ -22,6 +22,11 @@ fn urls_work_as_people_type_them() {
         ("postgres:///shop?host=a&host=b", "postgres://a,b/shop"),
         ("postgres:///shop?host=a&port=1&host=b&port=2", "postgres://a:1,b:2/shop"),
         ("postgres://a:1/shop?host=b&host=c", "postgres://b:1,c:1/shop"),
+        (
+            "postgres://db/shop?pgbouncer=true&connection_limit=1&supa=base-pooler.x",
+            "postgres://db/shop",
+        ),
+        ("postgres://db/shop?schema=starlings&sslmode=no-verify", "postgres://db/shop"),
         ("host=a host=b dbname=shop", "postgres://b/shop"),
         ("hostaddr=10.0.0.1 dbname=shop", "postgres://10.0.0.1/shop"),
     ] {
@@ -80,6 +85,8 @@ fn a_malformed_url_is_refused_with_its_cause_and_without_its_password() {
         ("postgres://shop:s3cret@db/shop?sslmode=", "`sslmode` must be"),
         ("postgres://shop:s3cret@db/shop?channel_binding=", "`channel_binding`"),
         ("postgres://shop:s3cret@db/shop?colours=2", "`colours`"),
+        ("postgres://shop:s3cret@db/shop?schema=public", "remove the parameter `schema`"),
+        ("postgres://shop:s3cret@db/shop?currentSchema=staging", "a database of its own"),
         ("postgres://db/shop?colours=2&password=s3cret", "`colours`"),
         ("postgres://shop:s3cret@a,b/shop?hostaddr=10.0.0.1", "for each host"),
         ("postgres://shop:s3cret@db/shop?pool_size=0", "`pool_size` must be"),

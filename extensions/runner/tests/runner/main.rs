@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bank;
+mod check;
 mod common;
 mod deployments;
 mod lifecycle;

@@ -61,6 +61,11 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("NAMES", "OFF"),
         ("NAMES", ""),
         ("GRACE_PERIOD", "45 S"),
+        ("GRACE_PERIOD", "45 seconds"),
+        ("GRACE_PERIOD", "0m45s"),
+        ("GRACE_PERIOD", "0.75min"),
+        ("LISTEN", "*:4040"),
+        ("OBSERVER", ":9911"),
         ("TABLES", " "),
     ] {
         assert_eq!(voter_with(&[change]).as_ref(), Ok(&clean), "{change:?}");
@@ -149,6 +154,8 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("TLS_KEY", "-----BEGIN PRIVATE KEY-----\nS3cret")], "TLS_KEY is not a setting"),
         (&[("CREATE_UNTIL", "true")], "CREATE_UNTIL must"),
         (&[("STORE", "-"), ("VOTERS", "-"), ("DISCOVER", "-")], "STORE must be a folder"),
+        (&[("CREATE", "false")], "CREATE must"),
+        (&[("GRACE_PERIOD", "-1m")], "GRACE_PERIOD must"),
         (&[("NAMES", "no")], "NAMES must"),
         (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),
@@ -169,6 +176,53 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
 }
 
 #[test]
+fn all_missing_and_invalid_variables_are_refused_at_once() {
+    let cases: [(&[(&str, &str)], &str); 3] = [
+        (&[("STORE", URL)], "LISTEN COOKIE NODE ADVERTISE"),
+        (&[("DISCOVER", "dns:shop:4040")], "LISTEN COOKIE NODE STORE VOTERS"),
+        (
+            &[("STOER", "memory"), ("GRACE_PERIOD", "soon"), ("NODE", "h1")],
+            "STOER GRACE_PERIOD NODE",
+        ),
+    ];
+    for (variables, expected) in cases {
+        let error = parse(variables).unwrap_err().to_string();
+        let names =
+            error.lines().filter_map(|line| line.strip_prefix("STARLINGS_")?.split(' ').next());
+        assert_eq!(names.collect::<Vec<_>>().join(" "), expected, "{error}");
+    }
+}
+
+#[test]
+fn the_variables_of_a_platform_are_warned_about_and_not_obeyed() {
+    let on_postgres = [
+        ("STARLINGS_STORE", URL),
+        ("STARLINGS_NODE", "shop@h1"),
+        ("STARLINGS_LISTEN", "h1:4040"),
+        ("STARLINGS_COOKIE", "x"),
+    ];
+    for (own, name, value, is_named) in [
+        (&[][..], "DATABASE_URL", URL, true),
+        (&[], "REDIS_URL", "redis://:S3cret@cache", true),
+        (&[], "DATABASE_URL", "", false),
+        (&on_postgres, "DATABASE_URL", URL, false),
+        (&on_postgres, "DATABASE_URL", "postgres://shop:S3cret@db/other", true),
+        (&on_postgres, "PGSSLMODE", "verify-full", true),
+        (&on_postgres, "PGPASSWORD", "S3cret", true),
+        (&on_postgres, "PGDATA", "/data", false),
+    ] {
+        let settings = Settings::parse("shop", [own, &[(name, value)]].concat()).unwrap();
+        let warnings = settings.warnings().concat();
+        assert_eq!(warnings.contains(name), is_named, "{name}: {warnings}");
+        assert!(!warnings.contains("S3cret"), "{warnings}");
+        assert_eq!(
+            settings.to_string(),
+            Settings::parse("shop", own.to_vec()).unwrap().to_string()
+        );
+    }
+}
+
+#[test]
 fn a_node_has_tables_only_where_they_are_shared_or_it_is_alone() {
     let has_tables = |it: Result<Settings, _>| it.unwrap().to_string().contains("TABLES=");
     assert!(has_tables(parse(&[("STORE", "memory")])));
@@ -181,6 +235,7 @@ fn a_node_has_tables_only_where_they_are_shared_or_it_is_alone() {
 fn settings_are_shown_without_secrets() {
     for (url, shown) in [
         (URL, "postgres://db "),
+        ("valkey://:S3cret@cache", "redis://cache "),
         ("rediss://:S3cret@cache:6380/2", "redis://cache "),
         ("postgres://shop:a@b/?S3cret@db/shop", "postgres://db "),
         ("postgres://shop:S3cret/shop", "postgres://shop "),

@@ -1,0 +1,90 @@
+//! The check before the start. It lists every finding, so that one correction of a deployment is enough.
+//!
+//! It reads files, but changes nothing and connects to nothing.
+
+use tracing::subscriber::{NoSubscriber, with_default};
+
+use crate::settings::{Variable, database_of, is_folder};
+use crate::{Access, Fallible, Settings, creation, process::Process, setup};
+
+const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
+
+/// Logs all findings, and returns the settings of this process, unless a finding has failed the process.
+pub(crate) fn settings(service: &str, process: &Process) -> Option<Settings> {
+    let mut settings = Settings::with_findings(service, &Variable::all(std::env::vars_os()));
+    // The start repeats these steps, and would log their warnings a second time.
+    with_default(NoSubscriber::new(), || {
+        check_network(&mut settings);
+        check_observer(&mut settings);
+        check_store(&mut settings);
+    });
+    if cfg!(panic = "abort") {
+        settings.refusals.push(ABORTS.to_owned());
+    }
+
+    settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    settings.refusals.iter().for_each(|refusal| process.fail(refusal));
+    settings.accepted().ok()
+}
+
+fn check_network(settings: &mut Settings) {
+    if let Err(error) = Access::of_process(settings).cookies() {
+        settings.refusals.push(error.to_string());
+    }
+
+    let strategies = settings.list("DISCOVER").map(starlings_discovery::parse);
+    for error in strategies.filter_map(Result::err).collect::<Vec<_>>() {
+        settings.refuse(format_args!("DISCOVER cannot be used: {error}"));
+    }
+
+    #[cfg(feature = "tls")]
+    crate::certificate::check(settings);
+    if !cfg!(feature = "tls") && settings.has("TLS_CERT_FILE") {
+        settings.refuse("TLS_CERT_FILE needs the feature `tls` of starlings-runner");
+    }
+}
+
+fn check_observer(settings: &mut Settings) {
+    let Some(address) = settings.value("OBSERVER") else { return };
+    if address.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
+        settings.refuse("OBSERVER must be a host and a port, such as 127.0.0.1:9911, or :9911 for all interfaces");
+    }
+
+    let is_valid = |token: &str| {
+        (16..=1024).contains(&token.len()) && token.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    if !settings.value("OBSERVER_TOKEN").is_none_or(is_valid) {
+        settings.refuse("OBSERVER_TOKEN must have 16 to 1024 ASCII characters, without spaces");
+    }
+}
+
+fn check_store(settings: &mut Settings) {
+    for name in ["STORE", "COPY_TO"] {
+        if let Some(Err(error)) = settings.value(name).map(parse_url) {
+            settings.refuse(format_args!("{name} cannot be used: {error}"));
+        }
+    }
+
+    let name = if settings.database().is_some() { "TABLES" } else { "STORE" };
+    if !settings.is_default_folder
+        && let Some(folder) = settings.value(name).filter(|place| is_folder(place))
+        && let Err(error) = setup::file_in(folder, false)
+    {
+        settings.refusals.push(format!("{error} (see STARLINGS_{name})"));
+    }
+
+    if let Err(error) = creation::is_allowed(settings) {
+        settings.refusals.push(error.to_string());
+    }
+}
+
+fn parse_url(url: &str) -> Fallible {
+    match database_of(url) {
+        None => Ok(()),
+        #[cfg(feature = "postgres")]
+        Some("postgres") => Ok(starlings_postgres::Postgres::new(url).map(drop)?),
+        #[cfg(feature = "redis")]
+        Some("redis") => Ok(starlings_redis::Redis::new(url).map(drop)?),
+        Some(kind) => Err(format!("it needs the feature `{kind}` of starlings-runner").into()),
+    }
+}

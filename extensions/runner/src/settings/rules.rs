@@ -1,0 +1,118 @@
+//! The combinations of settings that are refused. A rule also applies if the remedy for another one would break it.
+//!
+//! Beside a database, the tables have no default place, because a container's own folder would acknowledge writes and
+//! lose them. A node must reach itself at its advertised address, because one that only dials works until its last
+//! reachable peer restarts. A database needs a cookie, because processes that share it without meeting would take each
+//! other's state.
+
+use std::{net::SocketAddr, path::Path};
+
+use starlings_core::nodes::NodeId;
+use starlings_runtime::ordered::OrdSet;
+
+use super::{Settings, TLS_FILES};
+
+impl Settings {
+    pub(crate) fn check_tls_files(&mut self) {
+        if self.has_tls() && !TLS_FILES.iter().all(|name| self.has(name)) {
+            self.refuse("TLS_CERT_FILE, STARLINGS_TLS_KEY_FILE and STARLINGS_TLS_CA_FILE must be set together");
+        }
+    }
+
+    pub(super) fn check_network(&mut self) {
+        if self.must_listen() && !self.has("LISTEN") {
+            self.refuse("LISTEN must be set for a node that has peers, or a database, for example to 0.0.0.0:4040");
+        }
+        if self.value("LISTEN").is_some_and(|address| !address.contains(':')) {
+            self.refuse("LISTEN must be a host and a port, such as 0.0.0.0:4040");
+        }
+        if self.must_listen() && !self.has_cookie() {
+            self.refuse("COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens");
+        }
+        if self.value("NODE").map_or_else(|| self.must_listen(), is_bad_name) {
+            self.refuse("NODE must give each node that listens a name of its own, such as shop@h1");
+        }
+
+        let is_wildcard = self.value("LISTEN").is_none_or(|address| {
+            address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified())
+        });
+        if self.meets_in_database() && is_wildcard && !self.has("ADVERTISE") {
+            self.refuse("ADVERTISE must be set for a node that listens on all interfaces and is found through its database, for example to h1:4040");
+        }
+    }
+
+    pub(super) fn check_store(&mut self) {
+        let is_place = |place: &str| place == "memory" || is_folder(place);
+        let has_database = self.database().is_some();
+        let has_default = !self.has_cookie() && !self.must_listen();
+
+        if !has_database && !self.value("STORE").map_or(has_default, is_place) {
+            self.refuse("STORE must be a folder that begins with `/` or `./`, a postgres://, redis:// or valkey:// URL, or `memory`");
+        }
+        if self.value("TABLES").is_some_and(|place| !has_database || !is_place(place)) {
+            self.refuse("TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database");
+        }
+
+        let tables = self.value(if has_database { "TABLES" } else { "STORE" });
+        let voter_count = self.list("VOTERS").count();
+        if voter_count == 0 && self.has_peers() && tables.map_or(!has_database, is_folder) {
+            self.refuse("VOTERS must list the voters if the data is in a folder, or each node would keep different data; a single node lists itself");
+        } else if voter_count > 0 && has_database && tables.is_none() {
+            self.refuse(
+                "VOTERS is set, but the store is a database: copy the voters' data with STARLINGS_COPY_TO first, and then unset both, \
+                or set STARLINGS_TABLES to their folder to use both",
+            );
+        } else if voter_count > 1 && tables == Some("memory") {
+            self.refuse("VOTERS lists several nodes, so the tables must be in a folder: in `memory`, a restart of all would lose them");
+        }
+    }
+
+    pub(super) fn check_voters(&mut self) {
+        let voters: Vec<_> = self.list("VOTERS").map(str::to_owned).collect();
+        let distinct: OrdSet<_> = voters.iter().map(|voter| voter.to_ascii_lowercase()).collect();
+        if voters.iter().any(|voter| is_bad_name(voter)) || distinct.len() < voters.len() {
+            self.refuse("VOTERS must list each node once, by a name such as shop@h1");
+        }
+        if ![0, 1, 3, 5, 7].contains(&voters.len()) {
+            self.refuse(
+                "VOTERS must list 1, 3, 5 or 7 nodes, because a quorum is a majority of them",
+            );
+        }
+
+        let node = self.value("NODE").unwrap_or_default().to_owned();
+        if distinct.contains(&node.to_ascii_lowercase()) && !voters.contains(&node) {
+            self.refuse(
+                "VOTERS must have this node's name in the same letter case as STARLINGS_NODE",
+            );
+        }
+        if !self.has_peers() && voters.iter().any(|voter| !voter.eq_ignore_ascii_case(&node)) {
+            self.refuse("VOTERS lists other nodes than STARLINGS_NODE, so STARLINGS_DISCOVER must say where they are");
+        }
+    }
+
+    /// Needs the defaults.
+    pub(super) fn check_copy(&mut self) {
+        if self.has("COPY_TO") && !self.has("TABLES") {
+            self.refuse("COPY_TO is set, but this node has no tables to copy: unset it if the move is complete");
+        }
+    }
+
+    fn has_tls(&self) -> bool {
+        TLS_FILES.iter().any(|name| self.has(name))
+    }
+
+    pub(super) fn must_listen(&self) -> bool {
+        let is_in_cluster = self.has_peers() || self.list("VOTERS").count() > 1;
+        is_in_cluster || self.has("LISTEN") || self.has("ADVERTISE") || self.has_tls()
+    }
+}
+
+/// A folder must look like a path. Otherwise a mistyped URL or an unexpanded variable would become an empty folder, and
+/// its password would be logged.
+pub(crate) fn is_folder(place: &str) -> bool {
+    place.starts_with('.') || Path::new(place).has_root()
+}
+
+fn is_bad_name(name: &str) -> bool {
+    name.parse::<NodeId>().is_err()
+}
