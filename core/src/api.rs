@@ -212,6 +212,7 @@ pub mod nodes {
     #[doc(hidden)]
     pub use crate::{
         system::check_tables_ready, system::has_peer_data, working::latch::check_peers,
+        working::latch::held_back, working::latch::note_unreachable,
     };
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,

@@ -12,11 +12,13 @@ pub trait CheckWorking {
     ///
     /// The node must have:
     ///
-    /// - joined a peer and received the data of its peers, if it has a `keep_connected` peer or a gossip seed, or discovery has
-    ///   found an address or has failed;
+    /// - received the data of its peers;
+    /// - without a database or voters, joined a peer, if it knows an address or its discovery has failed;
     /// - joined at least as many peers as are refusing it;
     /// - the database and the Raft group of a majority of the connected nodes, counting itself, so both sides of a tie wait;
     /// - with a database, reached it, and found that its settings allow saved state;
+    /// - with a database and a cookie, joined one of the nodes that are registered there, if any is alive. A node registers when
+    ///   it passes this check. The wait for a crashed one is 11 s, or 3 s if it has restarted under its name;
     /// - with voters, reached a quorum, and an up-to-date replica. A restarted voter must vote again, and a listed node that
     ///   is not a voter yet must be connected, unless all connected replicas list it too.
     ///
@@ -28,7 +30,7 @@ pub trait CheckWorking {
     ///
     /// Unlike the observer's built-in readiness check, this needs a quorum, so the voters of a new cluster must start
     /// together: create a StatefulSet with `podManagementPolicy: Parallel`. A node that finds its peers only through its database
-    /// cannot tell a wrong database from a new deployment.
+    /// cannot recognize a wrong database that no node is using.
     ///
     /// # Errors
     /// Any [`NotWorking`], which displays the cause and the remedy.

@@ -102,10 +102,10 @@ impl TablesConfig {
         self
     }
 
-    /// Sets whether the voters may create a new, empty Raft group when none of them has any rows. The default is `true`,
-    /// which the first start of a cluster needs.
+    /// Sets whether the voters may create a new, empty Raft group when none of them has any rows. The default is `true`.
+    /// Otherwise the first start of a cluster needs the shell's command `init`.
     ///
-    /// Set it to `false` on all voters afterwards. If they then start without their files, for example because a volume is
+    /// Set it to `false` on all voters. If they then start without their files, for example because a volume is
     /// not mounted, tables fail with `NoQuorum` instead of silently starting empty.
     #[doc(alias = "initial-cluster-state")]
     pub const fn bootstrap(mut self, is_allowed: bool) -> Self {

@@ -6,9 +6,9 @@
 //! | `session` | the child that renews the lease of the node's locks |
 //! | `owners` | the checks of the input gates, in batches |
 //! | `health` | the failures of operations, and readiness |
-//! | `peers` | the comparison with the stores of other nodes |
-//! | `missing` | the same comparison on a node without a store |
-//! | `sharing` | the stricter comparison before a node counts as working |
+//! | `verdict` | the rule that decides whether a node has the right store |
+//! | `peers` | the questions to other nodes about their stores |
+//! | `register` | the database's list of the nodes that work with it |
 //! | `reports` | the reports |
 //! | `copying` | the move from the tables |
 //! | `kept` | the record of the kept keys |
@@ -17,14 +17,14 @@
 mod copying;
 mod health;
 mod kept;
-mod missing;
 mod operation;
 mod owners;
 mod peers;
 mod records;
+mod register;
 mod reports;
 mod session;
-mod sharing;
+mod verdict;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -34,17 +34,19 @@ use starlings_runtime::service::KeptStore;
 use starlings_runtime::{ChildSpec, Node};
 use tokio::time::Instant;
 
+use crate::creation::DatabaseGate;
 use crate::lock::Holders;
 use crate::store::{Answer, DatabaseError, Store};
 use health::Health;
 pub(crate) use health::{Purpose, check_ready};
 use kept::KeptInDatabase;
-pub(crate) use missing::look_for_stores;
 pub(crate) use operation::Operation;
 use owners::Checks;
+pub(crate) use peers::{admit, look_for_stores, peer_with_data};
 pub(crate) use records::{PAGE_MAX, first_write};
+pub(crate) use register::GossipMembers;
+use register::Register;
 use session::Session;
-pub(crate) use sharing::check_shared;
 
 #[derive(Debug)]
 pub(crate) struct Database {
@@ -53,8 +55,8 @@ pub(crate) struct Database {
     session: Mutex<Session>,
     checks: Mutex<Checks>,
     health: Mutex<Health>,
-    /// Why this node should not be in service.
-    finding: Mutex<Option<DatabaseError>>,
+    register: Register,
+    pub(crate) gate: Option<Arc<DatabaseGate>>,
     /// Whether an actor has asked for its saved state. Otherwise the database may be meant only for locks.
     pub(crate) is_used_for_states: AtomicBool,
 }
@@ -70,7 +72,8 @@ pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
         session: Mutex::default(),
         checks: Mutex::default(),
         health: Mutex::default(),
-        finding: Mutex::default(),
+        register: Register::default(),
+        gate: node.find_extension(),
         is_used_for_states: AtomicBool::new(false),
     });
     // This takes the place of the tables' record, which is installed later.
@@ -88,12 +91,18 @@ impl Database {
         self.store.states(&records::page_of(&records::kept_kind(""), 1)).await.map(drop)
     }
 
+    /// Fails while the node must not touch the database.
+    fn check_gate(&self) -> Result<(), DatabaseError> {
+        self.gate.as_deref().map_or(Ok(()), DatabaseGate::check)
+    }
+
     /// Runs an operation once, and counts it.
     pub(crate) async fn once<T>(
         &self,
         purpose: Purpose,
         operation: Answer<'_, T>,
     ) -> Result<T, DatabaseError> {
+        self.check_gate()?;
         let began = Instant::now();
         let outcome = operation.await;
         self.health.lock().note_operation(purpose, began, outcome.as_ref().err());

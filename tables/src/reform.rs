@@ -25,7 +25,7 @@ const REFORM_WAIT_MAX: Duration = Duration::from_secs(15);
 /// The time between two attempts.
 pub(crate) const RETRY: Duration = Duration::from_millis(20);
 
-/// Why another node was not reformed.
+/// Why another node has not reformed or created its store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct RemoteReformError {

@@ -5,12 +5,12 @@ use starlings_runtime::service::Topic;
 use starlings_runtime::{Node, NodeId};
 
 use crate::catalog::{LOCKS, NAMES};
+use crate::database::{GossipMembers, admit};
 use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::tree::Item as _;
 use crate::proto::{NoQuorumCause, State, is_of, names};
 use crate::service::Tables;
-use crate::store::DatabaseError;
 
 pub(crate) const LOCKS_COLUMNS: &[&str] = &["key", "is_name", "node", "version"];
 
@@ -146,16 +146,25 @@ impl Tables {
         Ok(())
     }
 
-    /// Tries the node's store once, for `check_working` on the node.
+    /// Tries the node's store once, for `check_working` on the node. Returns whether the store says who is alive, as a database and
+    /// voters do. `gossip` is `None` on a node without a network.
     ///
     /// # Errors
     /// The store does not answer, refuses saved state, or is not that of the peers; or this voter does not vote yet.
     #[doc(hidden)]
-    pub async fn try_store(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        crate::database::check_shared(self).await?;
-        if let Some(database) = self.database() {
-            database.try_states().await.map_err(DatabaseError::into_read_error)?;
-        }
+    pub async fn try_store(
+        &self,
+        gossip: Option<GossipMembers>,
+    ) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
+        admit(self, gossip, self.try_quorum()).await?;
+        Ok(self.database().is_some() || self.has_voters())
+    }
+
+    pub(crate) fn has_voters(&self) -> bool {
+        self.driver().read(|state| !state.list().is_empty())
+    }
+
+    async fn try_quorum(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         if !self.are_started() {
             return Ok(());
         }

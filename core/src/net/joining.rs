@@ -53,3 +53,9 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     });
     refusal.or(alone).map_or(Ok(()), Err)
 }
+
+#[cfg(feature = "tables")]
+pub(crate) fn gossip_members(node: &Node) -> Vec<starlings_runtime::NodeInstance> {
+    let members = super::transport(node).map(|transport| transport.members()).unwrap_or_default();
+    members.into_iter().map(|(member, _address)| member).collect()
+}

@@ -1,6 +1,6 @@
 -- Format 2 adds the rows of durable actors to format 1. All keys begin with "starlings:":
 --
---   meta                    hash: format; for states data_id; for rows undecided, position;
+--   meta                    hash: format; for states data_id, emptied; for rows undecided, position;
 --                           for locks run_id, epoch, version, no_grants_before, replicated
 --   state:LENGTH:KIND:KEY   hash: owner, number, form, value; LENGTH is that of KIND
 --   keys:KIND               sorted set: the keys that have a value

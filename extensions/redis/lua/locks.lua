@@ -1,9 +1,16 @@
 local SESSIONS, LOCKS = 'starlings:sessions', 'starlings:locks'
 local SESSION_MILLIS = 11000
 
+local seen_data_id = table.remove(ARGV)
 local promoted_from, replicating = table.remove(ARGV), table.remove(ARGV)
 local operation, run_id, session = ARGV[1], ARGV[2], ARGV[3]
 local now = millis()
+
+-- Locks continue on a server that has lost its data, but their keys must not make it look like a store that was created.
+if seen_data_id ~= '' and not data_id then
+  allow_writes_when_full()
+  set_meta('emptied', 1)
+end
 
 local function release(owner, claim)
   local claims = 'starlings:claims:' .. owner

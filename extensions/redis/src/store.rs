@@ -218,9 +218,10 @@ impl Redis {
         operation: &str,
         arguments: impl ToRedisArgs,
     ) -> Result<T, DatabaseError> {
+        let data_id = self.data_id.lock().clone();
         let script = |it: &Server| {
             let replication = (&it.replicating, &it.promoted_from);
-            self.inner.scripts.locks.arg((operation, &it.run_id, arguments, replication))
+            self.inner.scripts.locks.arg((operation, &it.run_id, arguments, replication, data_id))
         };
         link.run(need, script).await
     }

@@ -15,7 +15,7 @@ use starlings_core::prelude::*;
 use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{Fallible, Runner, Settings, Stop, creation, process::Process, setup};
+use crate::{Fallible, Runner, Settings, Stop, creation, database, process::Process, setup};
 
 const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
 
@@ -42,10 +42,11 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     tracing::info!("starting with {settings}");
     settings.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
     let may_create = settings.is_default_folder || creation::is_allowed(settings)?;
-    let (node, migration) = tokio::select! {
+    let node = tokio::select! {
         () = process.stopping() => return Ok(()),
         started = setup::start_node(&mut runner, settings, may_create) => started?,
     };
+    creation::warn(&node, settings, may_create);
     let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
     // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
     let mut has_work = false;
@@ -54,11 +55,12 @@ pub(crate) async fn run<F: Future<Output = ()>>(
         let address = settings.value("ADVERTISE");
         let top = tokio::select! {
             () = process.stopping() => {
-                let waiting = node.check_working().err().map(tracing::field::display);
+                let waiting = starlings_core::nodes::held_back(&node).map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
-            top = async { migration.await?; runner.start_tree(&node, address, may_create).await } => top?,
+            Err(error) = database::until_prepared(&node, may_create) => return Err(error),
+            top = runner.start_tree(&node, address) => top?,
         };
         has_work = true;
         tokio::select! {

@@ -6,7 +6,7 @@ use starlings_core::nodes::{NodeBuilder, StartNodeError};
 use starlings_core::prelude::*;
 use starlings_tables::NoTables;
 
-use crate::database::{self, Migration, Usage};
+use crate::database::{self, Usage};
 use crate::{Fallible, Runner, Settings, settings::TLS_FILES};
 
 /// The name of the tables file within its folder. It is the same for all nodes, so that a node finds and refuses the
@@ -22,7 +22,7 @@ pub(crate) async fn start_node(
     runner: &mut Runner,
     settings: &Settings,
     may_create: bool,
-) -> Fallible<(Node, Migration)> {
+) -> Fallible<Node> {
     let builder = runner.apply(NodeBuilder::new(settings.value("NODE").unwrap_or_default()));
     let builder = with_network(builder.drain_within(settings.grace), settings)?;
     let voters = TablesConfig::voters(settings.list("VOTERS"));
@@ -35,10 +35,10 @@ pub(crate) async fn start_node(
         }
     };
     let usage = Usage { service: &runner.name, has_jobs: runner.has_jobs_in_postgres, may_create };
-    let (builder, migration) = database::apply(builder, settings, usage).await?;
+    let builder = database::apply(builder, settings, usage).await?;
     match builder.start().await {
         Err(StartNodeError::Tables(why)) => Err(format!("{why}; {OWN_FOLDER}").into()),
-        started => Ok((started?, migration)),
+        started => Ok(started?),
     }
 }
 

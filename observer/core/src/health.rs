@@ -148,7 +148,7 @@ impl Health {
 
     pub(crate) async fn startup(&self) -> Result<(), String> {
         if self.started.lock().is_none() {
-            run_checks(&self.probes.startup).await?;
+            run_checks(&self.probes.startup).await.map_err(|why| self.with_cause(why))?;
             self.started.lock().get_or_insert_with(Instant::now);
         }
         Ok(())
@@ -172,14 +172,22 @@ impl Health {
             .map_err(|why| format!("the tables are not ready: {why}"))?;
         if !self.has_joined.load(Ordering::Relaxed) {
             let may_wait = self.started.lock().is_some_and(|at| at.elapsed() < SHARED_WAIT_MAX);
-            match starlings_core::nodes::check_peers(&self.node, false) {
+            match starlings_core::nodes::check_peers(&self.node) {
                 Err(why) if may_wait || why.kind() == NotWorkingKind::Refused => {
                     return Err(why.to_string());
                 }
                 Ok(()) | Err(_) => self.has_joined.store(true, Ordering::Relaxed),
             }
         }
-        run_checks(&self.probes.ready).await
+        run_checks(&self.probes.ready).await.map_err(|why| self.with_cause(why))
+    }
+
+    /// Adds why the node is held back, which a check cannot say.
+    fn with_cause(&self, failure: String) -> String {
+        match starlings_core::nodes::held_back(&self.node) {
+            Some(cause) => format!("{failure}; this node is held back: {cause}"),
+            None => failure,
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use starlings_core::inspection::{Cell, Escaped, Query, Report, ReportError};
+use starlings_core::nodes::{NotWorkingKind, held_back};
 use starlings_core::runtime::ordered::OrdMap;
 
 use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
@@ -36,6 +37,7 @@ struct Scrape {
     reports: OrdMap<&'static str, Report>,
     failed: u32,
     blocked: Duration,
+    held_back: Option<NotWorkingKind>,
 }
 
 pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
@@ -65,6 +67,7 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
         reports,
         failed,
         blocked: health.blocked_for(),
+        held_back: held_back(answers.node()).map(|cause| cause.kind()),
     }));
     let mut text = String::new();
     // Writing to a string does not fail.
@@ -84,6 +87,10 @@ impl Collector for Scrape {
             help,
             &[(None, self.failed.into())],
         )?;
+        let help = "1 while this node is kept from becoming ready. The kind label gives the cause, and the readiness probe the remedy.";
+        let kind = self.held_back.map(|kind| format!("{kind:?}"));
+        let held_back = [(kind.as_deref().map(|kind| ("kind", kind)), kind.is_some().into())];
+        encode_metric(&mut encoder, "starlings_held_back", help, &held_back)?;
         let build = [(Some(("version", env!("CARGO_PKG_VERSION"))), 1.0)];
         encode_metric(
             &mut encoder,

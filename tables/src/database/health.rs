@@ -6,7 +6,7 @@ use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 
-use super::{Database, missing};
+use super::{Database, peers};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::store::{DatabaseError, Renewed};
@@ -179,11 +179,10 @@ impl Database {
 /// Fails until the database has answered once, and then only for a finding about this node. Later errors of the database do not
 /// count, whatever they say, since they would take all nodes out of service.
 pub(crate) fn check_ready(node: &Node) -> Result<(), TableError> {
-    let Some(database) = node.find_extension::<Database>() else {
-        return missing::check_no_store_is_missing(node);
-    };
-    if !database.health.lock().was_reached {
+    if let Some(database) = node.find_extension::<Database>()
+        && !database.health.lock().was_reached
+    {
         return Err(database.trouble());
     }
-    database.finding.lock().clone().map_or(Ok(()), |error| Err(error.into()))
+    peers::finding(node).map_or(Ok(()), |error| Err(error.into()))
 }

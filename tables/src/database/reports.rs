@@ -25,7 +25,7 @@ pub(super) fn add(node: &Node) {
 
 fn store(node: &Node, mut rows: Rows) -> Rows {
     let Some(database) = node.find_extension::<Database>() else { return rows };
-    let finding = database.finding.lock().clone();
+    let finding = super::peers::finding(node);
     let health = database.health.lock();
     let error = health.fault().or(finding.as_ref());
     rows.push([

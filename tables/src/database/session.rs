@@ -14,6 +14,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Database;
+use super::peers::drive_comparison;
 use crate::lock::Holder;
 use crate::proto::{HEARTBEAT, LEASE_TIME};
 use crate::service::Tables;
@@ -45,7 +46,11 @@ impl Renewer {
         let database = tables.database().cloned().ok_or(ExitReason::Shutdown)?;
         // The tasks of an actor would run on the program's threads.
         let task = cx.node().service_platform().spawn(Box::pin(async move {
-            tokio::join!(database.drive_session(&tables), database.drive_comparison(tables.node()));
+            tokio::join!(
+                database.drive_session(&tables),
+                drive_comparison(&tables),
+                database.drive_register(tables.node())
+            );
         }));
         let renewer = Self(task.abort_handle());
         cx.task(async move { task.await.err().map(|error| error.to_string()) });
@@ -63,7 +68,9 @@ impl Renewer {
         if let Some(database) = tables.database().filter(|_| cx.node().is_leaving())
             && let Some(session) = database.abandon_session(&tables)
         {
-            let _ = timeout(END_WAIT_MAX, database.store.end_session(session)).await;
+            let (end, leave) =
+                (database.store.end_session(session), database.leave_register(tables.node()));
+            let _ = timeout(END_WAIT_MAX, async { tokio::join!(end, leave) }).await;
         }
     }
 }
@@ -85,6 +92,10 @@ impl Database {
 
     pub(crate) fn has_session(&self) -> bool {
         self.session.lock().id.is_some()
+    }
+
+    pub(super) fn session_id(&self) -> Option<u64> {
+        self.session.lock().id
     }
 
     pub(crate) fn is_own(&self, claim: ClaimId) -> bool {
@@ -130,8 +141,12 @@ impl Database {
         };
         let (began, sent_at) = (Instant::now(), tables.driver().now());
         let late = || DatabaseError::Unanswered(format!("{} does not answer", self.store.name()));
-        let answer =
-            timeout(LEASE_TIME, self.store.renew(&renewal)).await.unwrap_or_else(|_| Err(late()));
+        let answer = match self.check_gate() {
+            Ok(()) => timeout(LEASE_TIME, self.store.renew(&renewal))
+                .await
+                .unwrap_or_else(|_| Err(late())),
+            Err(error) => Err(error),
+        };
         let now = || tables.driver().now();
         self.note_renewal(node, began, &answer);
         let is_renewed = match answer {

@@ -4,6 +4,7 @@
 //! name, it moves its rows to a new id and a group with another salt. It halts if it meets the group with the former
 //! salt, because its file is then a copy.
 
+mod creation;
 mod full_disk;
 mod guest;
 mod hellos;
@@ -35,6 +36,7 @@ use super::requests::Content;
 use super::store::Snapshot;
 use super::wire::{Group, GuestMessage, HelloTail, Mark, MemberId, Standing};
 use super::{Event, HaltReason, Random, Sizes, View};
+pub(crate) use creation::NotCreated;
 use guest::Guest;
 pub use guest::GuestStatus;
 pub(crate) use standalone::StandaloneWrite;
@@ -363,16 +365,8 @@ impl State {
         if self.group() != group {
             outgoing.clear();
         }
-        if self.raft.is_none()
-            && self.may_bootstrap
-            && let Some(voters) = self.membership.bootstrap_voters(self.id)
-        {
-            let group = Group { family: self.random.next(), began: self.clock(now), salt: 0 };
-            self.enter(now, group, Replica::new(self.id, Snapshot::default()));
-            if let Some(raft) = &mut self.raft {
-                raft.bootstrap(now, &voters, outgoing);
-            }
-            self.has_bootstrapped = true;
+        if self.raft.is_none() && self.may_bootstrap {
+            self.bootstrap(now, outgoing);
         }
     }
 

@@ -31,8 +31,9 @@ use crate::error::TableError;
 use crate::proto::{HEARTBEAT, NoQuorumCause, WAIT_MAX};
 use crate::service::Tables;
 use crate::store::StateKey;
+pub(super) use asking::DurableHost;
 pub use asking::child;
-pub(super) use asking::{DurableHost, Release, releases_of_peers};
+pub(crate) use asking::{Release, releases_of_peers};
 use sides::{Presence, Side, SideVerdict, Sight};
 use stores::{Role, StoreVerdict, Stores};
 

@@ -116,6 +116,7 @@ pub(super) use book::Book;
 pub use client::{DurableError, Idempotent};
 #[doc(hidden)]
 pub use control::Control;
+pub(crate) use control::ask_to_create;
 use generated::{Receiver, Sending};
 pub use listing::{Outboxes, Undelivered};
 

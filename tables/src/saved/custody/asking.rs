@@ -34,7 +34,7 @@ struct Question {
 /// Whether a peer knows the rows of durable actors. If so, it answers an empty question with one byte: 2 if it hosts such
 /// actors, and otherwise 1.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::saved) enum Release {
+pub(crate) enum Release {
     WithRows { is_host: bool },
     Earlier,
     Unknown,
@@ -117,7 +117,7 @@ pub(super) async fn ask_all(
 }
 
 /// Asks all connected nodes at once, and leaves out those that were built without saved state.
-pub(in crate::saved) async fn releases_of_peers(node: &Node) -> OrdMap<NodeId, Release> {
+pub(crate) async fn releases_of_peers(node: &Node) -> OrdMap<NodeId, Release> {
     let ask = |peer: NodeId| {
         let service = service(node);
         (peer.clone(), node.run(async move { service.ask(&peer, Bytes::new()).await }))

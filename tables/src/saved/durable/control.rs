@@ -1,4 +1,4 @@
-//! Carries out the shell's `durable` commands. Any node with the store can do so, and the shell itself needs no store.
+//! Carries out the shell's commands `durable` and `init`. Any node with the store can do so, and the shell itself needs no store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use starlings_runtime::{CallError, ChildSpec, Cx, Node, NodeId, Reply, actor, sp
 use tokio::sync::Semaphore;
 
 use super::{DurableError, Undelivered};
+use crate::creation::{Created, Part};
 use crate::service::Tables;
 use crate::store::DurableFormat;
 
@@ -99,6 +100,29 @@ impl Controller {
             reply.send(outcome);
         });
     }
+
+    #[call]
+    fn create(&self, part: Part, reply: Reply<Created>, cx: &mut Cx<Self>) {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            return reply.fail(CallError::Overloaded);
+        };
+
+        let tables = Tables::of(cx.node());
+        cx.task(async move {
+            reply.send(tables.create(part).await);
+            drop(permit);
+        });
+    }
+}
+
+pub(crate) async fn ask_to_create(
+    node: &Node,
+    target: &NodeId,
+    part: Part,
+    timeout: Duration,
+) -> Result<Created, CallError> {
+    let controller = node.on(target).named::<Controller>(CONTROLLER).await?;
+    controller.create(part).timeout(timeout).await
 }
 
 async fn find(tables: &Tables, id: &str) -> Result<Option<Undelivered>, DurableError> {
