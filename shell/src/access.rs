@@ -64,22 +64,25 @@ fn cookies(args: &Args, access: &Access) -> Result<Vec<Vec<u8>>, Box<dyn Error>>
 /// Returns the shell's name. A random name moves to a host that the certificate covers, because peers check that.
 #[cfg(feature = "tls")]
 fn certified_name(args: &Args, credentials: &Credentials) -> Result<String, Box<dyn Error>> {
-    let Err(mismatch) = credentials.check(&args.name.parse()?) else {
+    let identity = credentials.identity().ok_or("cannot read the names in the certificate")?;
+    if identity.allows(&args.name.parse()?) {
         return Ok(args.name.clone());
-    };
+    }
 
     if args.is_name_random
         && let Some((random, _)) = args.name.split_once('@')
     {
         // A certificate with only IP addresses lists no host, but it fits the host of its service.
         let service = env::var("STARLINGS_NODE").unwrap_or_default();
-        let service_host = service.split_once('@').map(|(_, host)| host.to_owned());
-        for host in credentials.hosts().into_iter().chain(service_host) {
+        let service_host = service.split_once('@').map(|(_, host)| host);
+        for host in identity.names().iter().map(String::as_str).chain(service_host) {
             let name = format!("{random}@{}", host.replace('*', random));
-            if name.parse().is_ok_and(|node| credentials.check(&node).is_ok()) {
+            if name.parse().is_ok_and(|node| identity.allows(&node)) {
                 return Ok(name);
             }
         }
     }
-    Err(format!("{mismatch}; --name sets the name of the shell's own node").into())
+
+    let (name, hosts) = (&args.name, identity.names());
+    Err(format!("the shell's name {name} must have a host that its certificate covers ({hosts:?}): pass --name NAME@HOST").into())
 }

@@ -18,7 +18,7 @@
 //!   `--eval` prints its greeting to standard output, for its address. With `--json`, each is a line on standard output.
 //! - A pid must have been printed by the same shell, so a one-shot command needs `'info PID; kill PID'`. The node logs each
 //!   `kill` and `exit` with the shell's name.
-//! - Built-in commands take precedence over a program's own, except for `placed`, `backup` and those on jobs and queues. A
+//! - Built-in commands take precedence over a program's own, except for `init`, `placed`, `backup` and those on jobs and queues. A
 //!   program's command has 30 s unless `timeout MS` precedes it, and keeps running afterwards.
 //! - `tree` shows at most 100,000 actors, and counts the rest as `omitted`. `placed` lists nodes that gave no report within
 //!   3 s as `not_asked`, and its `evening` is the state of rebalancing.
@@ -53,6 +53,7 @@ mod words;
 
 use std::error::Error;
 use std::future::pending;
+use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
@@ -103,7 +104,10 @@ fn on_runtime(main: impl Future<Output = Result<ExitCode, Box<dyn Error>>>) -> E
     let chosen = std::env::var("RUST_LOG").ok().filter(|text| !text.trim().is_empty());
     let filter = chosen.and_then(|text| EnvFilter::try_new(text).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new(LOG_FILTER));
-    let log = tracing_subscriber::fmt().with_env_filter(filter);
+    let mut log = tracing_subscriber::fmt().with_env_filter(filter);
+    if !std::io::stderr().is_terminal() {
+        log = log.with_ansi(false);
+    }
     // A failed write would be reported by `eprintln!`, which panics in the actor that logged.
     log.with_writer(std::io::stderr).log_internal_errors(false).init();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {

@@ -109,7 +109,7 @@ impl Tables {
         }
         if let Some(node) = self.driver().read(|state| state.lone_founder().cloned()) {
             return Err(TableError::BadList(format!(
-                "{node} lists only itself, so it would create a second Raft group if it lost its rows: restart it with the new list, or with a file and `bootstrap(false)`"
+                "{node} lists only itself, so it would create a second Raft group if it lost its rows: restart it with the new list, or with a file and `bootstrap(false)` (for the runner, without STARLINGS_CREATE)"
             )));
         }
         // Another node would time out before a read or a write has failed with the cause.

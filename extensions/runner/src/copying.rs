@@ -3,23 +3,29 @@
 //! A write after the copy would be lost. So each such node registers a name, and the first voter copies only once all
 //! voters are up and every peer has that name. The copy can be repeated, so a restart continues it.
 
-use std::future::pending;
+use std::{convert::Infallible, future::pending};
 
 use starlings_core::{nodes::NodeId, prelude::*};
 use tokio::time::sleep;
 
-use crate::waiting::LOG_INTERVAL;
-use crate::{Fallible, Runner, Settings, settings::database_of};
+use crate::waiting::{LOG_INTERVAL, until_working};
+use crate::{Fallible, Settings, settings::database_of};
 
 /// The local name by which a node shows that it runs none of the program's actors.
 const IDLE: &str = "starlings.copying";
 
 /// Takes part in the copy. Returns only a failure, because a platform would restart a process that exits.
-pub(crate) async fn run(runner: &Runner, node: &Node, settings: &Settings, url: &str) -> Fallible {
+pub(crate) async fn run(
+    has_jobs_in_postgres: bool,
+    node: &Node,
+    settings: &Settings,
+    url: &str,
+) -> Fallible<Infallible> {
     let marker = Supervisor::one_for_one().start(node).await?;
     node.register(IDLE, &marker)?;
 
     let copier = loop {
+        until_working(node, None).await?;
         match choose_copier(node).await {
             Ok(copier) => break copier,
             Err(reason) => tracing::warn!(%reason, "the copy to the database is waiting to start"),
@@ -31,8 +37,9 @@ pub(crate) async fn run(runner: &Runner, node: &Node, settings: &Settings, url: 
         return pending().await;
     }
 
-    let copied = copy(runner, node, settings, url).await;
-    let copied = copied.map_err(|why| format!("the copy to STARLINGS_COPY_TO has failed: {why}"))?;
+    let copied = copy(has_jobs_in_postgres, node, settings, url).await;
+    let copied =
+        copied.map_err(|why| format!("the copy to STARLINGS_COPY_TO has failed: {why}"))?;
     tracing::warn!(
         copied,
         "the copy is complete: stop all nodes, and start them with the database in STARLINGS_STORE, and without STARLINGS_COPY_TO"
@@ -42,11 +49,13 @@ pub(crate) async fn run(runner: &Runner, node: &Node, settings: &Settings, url: 
 
 /// Returns the node that copies, once no node can write to the tables.
 async fn choose_copier(node: &Node) -> Fallible<NodeId> {
-    node.check_working()?;
     let mut voters = node.tables().voters().members;
     voters.retain(|member| member.votes || member.is_listed);
     if !voters.iter().all(|voter| voter.is_up && voter.votes) {
-        return Err("all voters must run: start them, or replace a dead one with `voters set` in the shell".into());
+        return Err(
+            "all voters must run: start them, or replace a dead one with `voters set` in the shell"
+                .into(),
+        );
     }
 
     for peer in node.nodes() {
@@ -62,10 +71,15 @@ async fn choose_copier(node: &Node) -> Fallible<NodeId> {
     not(all(feature = "postgres", feature = "jobs")),
     allow(unused, clippy::unused_async, reason = "some parts need a feature")
 )]
-async fn copy(runner: &Runner, node: &Node, settings: &Settings, url: &str) -> Fallible<u64> {
+async fn copy(
+    has_jobs_in_postgres: bool,
+    node: &Node,
+    settings: &Settings,
+    url: &str,
+) -> Fallible<u64> {
     let tables = node.tables();
     let kind = database_of(url).unwrap_or_default();
-    let moves_jobs = kind == "postgres" && runner.has_jobs_in_postgres;
+    let moves_jobs = kind == "postgres" && has_jobs_in_postgres;
     let moves_states = settings.database().is_none();
     if !moves_states && (!moves_jobs || settings.value("STORE") != Some(url)) {
         return Err("the store is already a database: unset that variable, or set STARLINGS_STORE to the folder that has the states".into());
@@ -84,8 +98,11 @@ async fn copy(runner: &Runner, node: &Node, settings: &Settings, url: &str) -> F
             #[cfg(feature = "jobs")]
             if moves_jobs {
                 use starlings_jobs::CopyJobs as _;
-                let copying =
-                    if moves_states { tables.copy_all_to(store) } else { tables.copy_jobs_to(store) };
+                let copying = if moves_states {
+                    tables.copy_all_to(store)
+                } else {
+                    tables.copy_jobs_to(store)
+                };
                 return Ok(copying.await?);
             }
             Ok(tables.copy_states_only_to(store).await?)

@@ -15,7 +15,8 @@ use starlings_core::prelude::*;
 use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{Fallible, Runner, Settings, Stop, check, creation, database, process::Process, setup};
+use crate::process::Process;
+use crate::{Fallible, Runner, Settings, Stop, check, copying, creation, database, setup};
 
 /// A service whose node has started.
 struct Service<'a> {
@@ -35,18 +36,28 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     let Some(settings) = &check::settings(&runner.name, process) else { return Ok(()) };
     process.handle_signals(settings.grace).await?;
     tracing::info!("starting with {settings}");
-    let may_create = settings.is_default_folder || creation::is_allowed(settings)?;
+    // The copy of a wrong folder, which is empty, would seem to succeed.
+    let may_create =
+        !settings.has("COPY_TO") && (settings.is_default_folder || creation::is_allowed(settings)?);
     let node = tokio::select! {
         () = process.stopping() => return Ok(()),
         started = setup::start_node(&mut runner, settings, may_create) => started?,
     };
+    let _folder_lock = setup::lock_folder(settings);
     creation::warn(&node, settings, may_create);
     let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
     // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
         let probes = service.start_probes().await?;
-        let address = settings.value("ADVERTISE");
+        let starting = async {
+            match settings.value("COPY_TO") {
+                Some(url) => {
+                    match copying::run(runner.has_jobs_in_postgres, &node, settings, url).await? {}
+                }
+                None => runner.start_tree(&node, settings.value("ADVERTISE")).await,
+            }
+        };
         let top = tokio::select! {
             () = process.stopping() => {
                 let waiting = starlings_core::nodes::held_back(&node).map(tracing::field::display);
@@ -54,7 +65,7 @@ pub(crate) async fn run<F: Future<Output = ()>>(
                 return Ok(());
             }
             Err(error) = database::until_prepared(&node, may_create) => return Err(error),
-            top = runner.start_tree(&node, address) => top?,
+            top = starting => top?,
         };
         has_work = true;
         tokio::select! {
@@ -82,7 +93,12 @@ impl Service<'_> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
         let check = "the service has started and awaits `stop` (until then, see its log)";
-        let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
+        let observer = if self.settings.has("COPY_TO") {
+            // A failing startup probe would have a long copy killed.
+            Observer::new(address).ready("STARLINGS_COPY_TO is unset", || false)
+        } else {
+            Observer::new(address).startup(check, move || *is_serving.borrow())
+        };
         let node = self.node.clone();
         let observer = observer.ready("the node works", move || node.check_working().is_ok());
         let token = self.settings.value("OBSERVER_TOKEN");

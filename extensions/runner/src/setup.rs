@@ -58,6 +58,14 @@ pub(crate) fn file_in(folder: &str, is_default: bool) -> Fallible<PathBuf> {
     }
 }
 
+/// Marks the folder as in use, so that the shell restores nothing into it. Not every system can lock a folder.
+pub(crate) fn lock_folder(settings: &Settings) -> Option<fs::File> {
+    let path = settings.value("TABLES").filter(|place| *place != "memory")?;
+    let folder = fs::File::open(path).ok()?;
+    folder.try_lock_shared().ok()?;
+    Some(folder)
+}
+
 fn with_network(mut builder: NodeBuilder, settings: &Settings) -> Fallible<NodeBuilder> {
     if !settings.has_cookie() {
         return Ok(builder);

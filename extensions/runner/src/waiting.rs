@@ -11,7 +11,7 @@ use crate::Fallible;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often the cause is logged. A healthy start takes less time.
-const LOG_INTERVAL: Duration = Duration::from_secs(3);
+pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Waits until the node answers at the address that it advertises, and then until it works, which registers it in its database.
 pub(crate) async fn until_working(node: &Node, address: Option<&str>) -> Fallible {

@@ -41,6 +41,7 @@ const BUILT_IN: &[&str] = &[
     "exit",
     "kill",
     "whereis",
+    "init",
     "backup",
     "reform",
     "voters set",
@@ -96,7 +97,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
         // Programs may have had commands of these names before the shell did.
-        "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+        "init" | "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
         | "durable list" | "durable retry" | "durable discard" | "durable switch" | "durable is-switched"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,

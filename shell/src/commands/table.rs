@@ -116,6 +116,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::reset: "table reset" "TABLE" "resets a table that has no rows or indexes, so that the table can be used with a different key type";
     later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until `unlock`, or until this shell exits";
     later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds no such lock";
+    later tables::init: "init" "[NODE]" "creates the store of a new cluster, whose waiting nodes then start; fails if the store exists";
     now tables::voters: "voters" "" "lists the nodes that replicate the tables, and shows whether each is a voter, is up, and is the leader";
     later tables::set_voters: "voters set" "NODE…" "makes exactly these running nodes the voters, and waits until they vote; commas may separate the names";
     later tables::backup: "backup" "PATH" "writes a consistent backup of all tables to a file on the shell's machine; see `starlings verify` and `starlings restore`";
