@@ -33,7 +33,6 @@ use super::persistence::{Identity, Persistence, SUPERSEDED_VOTE, Saved};
 use super::raft_node::RaftNode;
 use super::replica::Replica;
 use super::requests::Content;
-use super::store::Snapshot;
 use super::wire::{Group, GuestMessage, HelloTail, Mark, MemberId, Standing};
 use super::{Event, HaltReason, Random, Sizes, View};
 pub(crate) use creation::NotCreated;
