@@ -9,6 +9,8 @@ use futures_util::future::join_all;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, free_address};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use crate::common::{COOKIE, Service, date_in, passes, request};
@@ -50,6 +52,14 @@ impl Cluster {
         let variables = [variables, &[("CREATE_UNTIL", &tomorrow)]].concat();
         (0..3).for_each(|index| _ = self.start(index, &variables));
         join_all(self.services.iter().map(Service::ready)).await;
+    }
+
+    /// Returns whether the shell's `init` succeeds on a node.
+    async fn init(&self, index: usize) -> bool {
+        let mut shell = tokio::process::Command::new(starlings_tests::binary::starlings());
+        shell.env_clear().env("STARLINGS_COOKIE", COOKIE).env("STARLINGS_NAMES", "off");
+        shell.args(["attach", &self.addresses[index].to_string(), "init"]);
+        shell.status().await.unwrap().success()
     }
 
     fn hosts(&self) -> String {
@@ -130,6 +140,17 @@ async fn add(service: &Service) -> String {
     request(service.http, "POST /visits").await.unwrap()
 }
 
+/// Waits until the readiness probe names a cause in the store, and checks the metric.
+async fn until_held_back(service: &Service, cause: &str) {
+    let probe = || request(service.probes, "GET /health/ready");
+    let named = until(DEADLINE, async || probe().await.is_err_and(|text| text.contains(cause)));
+    assert!(named.await.is_ok(), "{:?}", probe().await);
+
+    let metrics = request(service.probes, "GET /metrics").await.unwrap();
+    let series = metrics.lines().find(|line| line.starts_with("starlings_held_back"));
+    assert!(series.unwrap().contains("kind=\"Store\"} 1"), "{series:?}");
+}
+
 #[tokio::test]
 async fn alone_it_keeps_its_state_in_a_local_folder() {
     let mut service = Service::new("counters");
@@ -141,7 +162,7 @@ async fn alone_it_keeps_its_state_in_a_local_folder() {
 }
 
 #[tokio::test]
-async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
+async fn it_keeps_its_state_in_redis_and_refuses_another_or_an_emptied_database() {
     let Some(server) = Process::durable_redis().await else { return };
     let (mut cluster, url) = (Cluster::new(), format!("redis://{}", server.address));
     let service = cluster.start(0, &[("STORE", &url), ("CREATE_UNTIL", &date_in(1))]);
@@ -149,10 +170,28 @@ async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
     assert_eq!(add(service).await, "1");
     service.stop().await;
     for _ in 0..2 {
-        cluster.start(0, &[("STORE", &format!("{url}/1"))]).exits(1, EMPTY).await;
+        let service = cluster.start(0, &[("STORE", &format!("{url}/1"))]);
+        until_held_back(service, EMPTY).await;
+        service.stop().await;
     }
     cluster.start(0, &[("STORE", &url)]).ready().await;
     assert_eq!(add(&cluster.services[0]).await, "2");
+
+    // The running node's next renewal writes to the emptied server.
+    let mut client = TcpStream::connect(server.address).await.unwrap();
+    client.write_all(b"FLUSHALL\r\n").await.unwrap();
+    client.read_exact(&mut [0; b"+OK\r\n".len()]).await.unwrap();
+    let mut answer = [0; 4];
+    while answer != *b":1\r\n" {
+        sleep(INTERVAL).await;
+        client.write_all(b"EXISTS starlings:meta\r\n").await.unwrap();
+        client.read_exact(&mut answer).await.unwrap();
+    }
+    cluster.services[0].kill().await;
+    until_held_back(cluster.start(0, &[("STORE", &url)]), EMPTY).await;
+    assert!(cluster.init(0).await);
+    cluster.services[0].ready().await;
+    assert_eq!(add(&cluster.services[0]).await, "1");
 }
 
 #[tokio::test]
@@ -221,21 +260,22 @@ async fn a_rollout_on_postgres_with_a_wrong_setting_stops_at_its_first_node() {
     let url = servers::url(server.address);
     let other = format!("{}other", url.strip_suffix("postgres").unwrap());
     let wrong_password = url.replace(servers::PASSWORD, "wrong");
-    let exiting = [
-        (("STORE", &*other), EMPTY),
-        (("STORE", &wrong_password), "password"),
-        (("STORE", ""), "STORE must"),
-    ];
-    let waiting = [OTHER_COOKIE, ("STORE", "./data")];
+    let exiting = [(("STORE", &*wrong_password), "password"), (("STORE", ""), "STORE must")];
+    let waiting = [OTHER_COOKIE, ("STORE", "./data"), ("STORE", &other)];
     Cluster::new().roll_out_wrong_settings(&[("STORE", &url)], &exiting, &waiting).await;
 }
 
 #[tokio::test]
-async fn a_switch_from_a_folder_to_an_empty_database_is_refused() {
+async fn an_empty_database_is_created_only_by_one_init() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let (mut cluster, url) = (Cluster::new(), servers::url(server.address));
-    cluster.start(0, &[("STORE", &url)]).exits(1, "with `copy_all_to`; only if this is").await;
+    until_held_back(cluster.start(0, &[("STORE", &url)]), "with STARLINGS_COPY_TO").await;
     assert!(server.store().is_new().await.unwrap());
+
+    until_held_back(cluster.start(1, &[("STORE", &url)]), EMPTY).await;
+    let (first, second) = tokio::join!(cluster.init(0), cluster.init(1));
+    assert_ne!(first, second);
+    join_all(cluster.services[..2].iter().map(Service::ready)).await;
 }
 
 #[tokio::test]

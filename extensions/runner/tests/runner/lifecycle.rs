@@ -102,23 +102,20 @@ async fn a_named_folder_must_exist_and_hold_no_other_tables_file() {
 }
 
 #[tokio::test]
-async fn tables_are_created_in_a_named_folder_only_until_the_date() {
+async fn tables_are_created_in_a_named_folder_only_with_a_permission() {
     let (mut service, store) = (Service::new("done"), ("STORE", "./data"));
     service.start(&[store, ("CREATE_UNTIL", "2999-01-01")]).exits(1, "or earlier").await;
     service.levels = "shop=debug";
-    service
-        .start(&[store, ("CREATE_UNTIL", &date_in(-1))])
-        .logs("set STARLINGS_CREATE_UNTIL=")
-        .await;
+    service.start(&[store, ("CREATE_UNTIL", &date_in(-1))]).logs("attach HOST:PORT init").await;
     service.signal("TERM").await;
     service.exits(0, "the service is waiting to start").await;
-    let log = service.log();
-    let date = &log.split_once("set STARLINGS_CREATE_UNTIL=").unwrap().1[..10];
     service.levels = "";
-    service.start(&[store, ("CREATE_UNTIL", date)]).exits(0, "tree has started").await;
+    service.start(&[store, ("CREATE_UNTIL", &date_in(1))]).exits(0, "tree has started").await;
     service.start(&[store]).exits(0, "tree has started").await;
     fs::remove_file(service.path().join("data/starlings.tables")).unwrap();
-    service.start(&[store]).logs("set STARLINGS_CREATE_UNTIL=").await;
+    service.start(&[store]).logs("start once with STARLINGS_CREATE=always").await;
+    service.kill().await;
+    service.start(&[store, ("CREATE", "always")]).exits(0, "tree has started").await;
 }
 
 #[tokio::test]

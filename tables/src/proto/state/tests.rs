@@ -8,6 +8,7 @@ use super::*;
 use crate::catalog::{DURABLE_META, HAS_ROWS, IS_NEW};
 use crate::proto::Save;
 use crate::proto::row::Row;
+use crate::proto::store::Snapshot;
 use crate::proto::wire::{
     Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, HelloFlags, MEMBER, OP_MAX,
     Position, Route, Write,

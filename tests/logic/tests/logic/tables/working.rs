@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use starlings::inspection::Query;
 use starlings::nodes::{NodeBuilder, NotWorkingKind};
 use starlings::prelude::*;
+use starlings::store::SESSION_TIME;
 use starlings::until;
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, numbers};
@@ -12,7 +14,7 @@ use starlings_fixtures::world::{
 };
 use starlings_fixtures::{DEADLINE, simulate};
 use starlings_testing::{DatabaseFault, SimulatedDatabase, World};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 async fn until_working(node: &Node) {
     let waited = until(DEADLINE, async || node.check_working().is_ok()).await;
@@ -341,5 +343,116 @@ fn one_node_grows_to_three_voters_if_each_starts_once_the_previous_one_works() {
             until_working(&node).await;
             assert_eq!(committed_rows(&node).await, [(1, 1)]);
         }
+    });
+}
+
+#[test]
+fn a_node_with_a_database_waits_only_for_the_registration_of_a_peer_that_has_crashed() {
+    simulate(async |world| {
+        let mut a = start_on(&world, "a@h", world.database()).await;
+        let b = start_on(&world, "b@h", world.database()).await;
+        until_working(&a).await;
+        until_working(&b).await;
+        b.shutdown().await;
+        a.shutdown().await;
+
+        for seconds in [0..2, 3..6] {
+            a = world.restart(&a).await.unwrap();
+            a.ready().await;
+            let began = Instant::now();
+            until_working(&a).await;
+            assert!(seconds.contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+            world.kill(&a);
+        }
+
+        let began = Instant::now();
+        until_working(&world.restart(&b).await.unwrap()).await;
+        assert!(began.elapsed() >= SESSION_TIME);
+    });
+}
+
+#[test]
+fn a_second_cluster_on_a_database_is_held_back_even_after_an_outage() {
+    simulate(async |world| {
+        let live = start_on(&world, "live@h", world.database()).await;
+        until_working(&live).await;
+        let x = start_on(&world, "x@h", world.database()).await;
+        let y = start_on(&world, "y@h", world.database()).await;
+        cut_off(&world, &live).await;
+        assert!(y.check_working().is_err());
+        assert_held_back(&x, "another cluster").await;
+
+        world.break_database(&[&live, &x, &y], DatabaseFault::Unreachable);
+        sleep(2 * SESSION_TIME).await;
+        world.restart_database();
+        world.heal();
+        world.partition(&[&live], &[&x, &y]);
+        assert_held_back(&y, "another cluster").await;
+
+        live.shutdown().await;
+        until_working(&x).await;
+        until_working(&y).await;
+    });
+}
+
+#[test]
+fn of_two_strangers_that_start_at_once_one_works_and_a_later_split_is_only_reported() {
+    simulate(async |world| {
+        let a = start_on(&world, "a@h", world.database()).await;
+        let b = start_on(&world, "b@h", world.database()).await;
+        cut_off(&world, &a).await;
+        sleep(SESSION_TIME).await;
+        assert!(a.check_working().is_err() && b.check_working().is_err());
+        sleep(SESSION_TIME).await;
+        assert_ne!(a.check_working().is_ok(), b.check_working().is_ok());
+
+        heal(&world).await;
+        until_working(&a).await;
+        until_working(&b).await;
+        let is_reported = async || {
+            let report = a.report(a.name(), Query::new("problems")).await.unwrap();
+            report.column("kind").any(|kind| *kind == "StoreShared".into())
+        };
+        cut_off(&world, &a).await;
+        until(DEADLINE, is_reported).await.unwrap();
+        a.check_working().unwrap();
+    });
+}
+
+#[test]
+fn init_creates_the_tables_once_and_never_beside_a_voter_with_data() {
+    simulate(async |world| {
+        let config = || on_disk(&LIST).bootstrap(false);
+        let init = async |node: &Node| node.tables().create_on(node.name()).await;
+        let a = start_tables(&world, "a", config()).await;
+        let b = start_tables(&world, "b", config()).await;
+        assert!(init(&b).await.unwrap_err().message.contains("c@h"));
+        let c = start_tables(&world, "c", config()).await;
+        assert_held_back(&c, "init").await;
+
+        let (first, second) = tokio::join!(init(&b), init(&c));
+        assert_ne!(first.is_ok(), second.is_ok());
+        assert_eq!(first.and(second).unwrap_err().kind, "Exists");
+        for node in [&a, &b, &c] {
+            until_working(node).await;
+        }
+        put(&c, 1, 1).await;
+
+        for node in [&a, &b] {
+            world.kill(node);
+            world.wipe_disk(node);
+        }
+        let a = world.restart(&a).await.unwrap();
+        let b = world.restart(&b).await.unwrap();
+        assert!(init(&a).await.unwrap_err().message.contains("`reform` on c@h"));
+
+        // The survivor needs neither of the others, even after a restart.
+        world.kill(&a);
+        world.kill(&b);
+        until(DEADLINE, async || c.tables().reform().await.is_ok()).await.unwrap();
+        c.shutdown().await;
+        let c = world.restart(&c).await.unwrap();
+        until_working(&c).await;
+        assert_eq!(committed_rows(&c).await, [(1, 1)]);
     });
 }
