@@ -9,7 +9,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: shop}
 spec:
-  # The pods could meet through the database, but one with a wrong database would then find no peer, and become ready.
+  # The pods could meet through the database, but one with an unused copy of it would then find no peer, and become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: shop}
