@@ -15,9 +15,8 @@ use starlings_core::prelude::*;
 use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{Fallible, Runner, Settings, Stop, creation, process::Process, setup};
-
-const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
+use crate::process::Process;
+use crate::{Fallible, Runner, Settings, Stop, check, copying, creation, database, setup};
 
 /// A service whose node has started.
 struct Service<'a> {
@@ -34,31 +33,39 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     process: &Process,
     program: impl FnOnce(Node, Stop) -> F,
 ) -> Fallible {
-    let settings = &Settings::parse(&runner.name, std::env::vars_os())?;
+    let Some(settings) = &check::settings(&runner.name, process) else { return Ok(()) };
     process.handle_signals(settings.grace).await?;
-    if cfg!(panic = "abort") {
-        return Err(ABORTS.into());
-    }
     tracing::info!("starting with {settings}");
-    settings.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
-    let may_create = settings.is_default_folder || creation::is_allowed(settings)?;
-    let (node, migration) = tokio::select! {
+    // The copy of a wrong folder, which is empty, would seem to succeed.
+    let may_create =
+        !settings.has("COPY_TO") && (settings.is_default_folder || creation::is_allowed(settings)?);
+    let node = tokio::select! {
         () = process.stopping() => return Ok(()),
         started = setup::start_node(&mut runner, settings, may_create) => started?,
     };
+    let _folder_lock = setup::lock_folder(settings);
+    creation::warn(&node, settings, may_create);
     let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
     // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
         let probes = service.start_probes().await?;
-        let address = settings.value("ADVERTISE");
+        let starting = async {
+            match settings.value("COPY_TO") {
+                Some(url) => {
+                    match copying::run(runner.has_jobs_in_postgres, &node, settings, url).await? {}
+                }
+                None => runner.start_tree(&node, settings.value("ADVERTISE")).await,
+            }
+        };
         let top = tokio::select! {
             () = process.stopping() => {
-                let waiting = node.check_working().err().map(tracing::field::display);
+                let waiting = starlings_core::nodes::held_back(&node).map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
-            top = async { migration.await?; runner.start_tree(&node, address, may_create).await } => top?,
+            Err(error) = database::until_prepared(&node, may_create) => return Err(error),
+            top = starting => top?,
         };
         has_work = true;
         tokio::select! {
@@ -86,11 +93,30 @@ impl Service<'_> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
         let check = "the service has started and awaits `stop` (until then, see its log)";
-        let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
+        let observer = if self.settings.has("COPY_TO") {
+            // A failing startup probe would have a long copy killed.
+            Observer::new(address).ready("STARLINGS_COPY_TO is unset", || false)
+        } else {
+            Observer::new(address).startup(check, move || *is_serving.borrow())
+        };
         let node = self.node.clone();
         let observer = observer.ready("the node works", move || node.check_working().is_ok());
         let token = self.settings.value("OBSERVER_TOKEN");
-        Ok(Some(observer.token_or_random(token).start(self.node).await?))
+        let observing = observer.token_or_random(token).start(self.node).await?;
+
+        let url = observing.url();
+        if token.is_some() {
+            let page = url.split('#').next().unwrap_or_default();
+            tracing::info!(
+                "open the observer at {page}#token=TOKEN with the value of STARLINGS_OBSERVER_TOKEN"
+            );
+        } else {
+            // A random token admits only clients on this machine, and only until the process exits.
+            tracing::info!(
+                "open the observer at {url} on this machine or through a forwarded port; for other machines, set STARLINGS_OBSERVER_TOKEN"
+            );
+        }
+        Ok(Some(observing))
     }
 
     /// Runs the program until it returns, or is cut off.

@@ -4,12 +4,15 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bank;
+mod check;
 mod common;
 mod deployments;
 mod lifecycle;
+mod procedures;
 mod programs;
 #[expect(dead_code, reason = "these tests need only single servers")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
 #[path = "../../../../tests/logic/tests/logic/runner/shop.rs"]
 mod shop;
+mod site;
