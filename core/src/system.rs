@@ -1,9 +1,40 @@
-//! The supervision tree of the node's own services, which `ARCHITECTURE.md` shows.
+//! The supervision tree of the node's own services.
+//!
+//! ```text
+//! starlings.node (one_for_one)
+//! ├── services           tracks which services this node and its peers run
+//! ├── fanout             receives casts to all members of a group
+//! ├── groups/default     the server of the default scope of groups
+//! ├── groups/starlings.standbys   the supervisors that are candidates for cluster names
+//! ├── groups/starlings.closing    the members of groups that take no more messages
+//! ├── names/default      the server of the default scope of names
+//! ├── keyed              tracks which node has which shards of keyed actors
+//! ├── caches             supervisor: `custodian`, `server/NAME` for each open cache, `file/NAME` for each file
+//! ├── inspector          answers the deprecated inspection calls, which reports replace
+//! ├── reports            sends reports about this node to other nodes
+//! ├── inspector-apart    an inspector that answers even while the program blocks its threads
+//! ├── tables-file        saves the tables, on a thread of its own
+//! ├── tables             the server of tables, locks and strong names
+//! ├── custody            answers other nodes' questions about this node's store of saved state
+//! ├── durable            carries out the shell's commands for durable actors
+//! ├── mesh               connects the peers of this node with each other
+//! ├── contacts           with gossip, connects this node to the nodes that need its facts
+//! ├── sessions           supervisor: the listener, gossip, one temporary child per session
+//! ├── transport          at shutdown, lets the services announce the departure, then closes all sessions gracefully
+//! ├── port-mapper        lets other nodes on this machine find this node by name
+//! └── discovery          looks for other nodes
+//! ```
 //!
 //! Children start in order, so no peer is admitted before the services are up. They stop in reverse order, after the
 //! program's actors: discovery stops, the services announce that the node is leaving, the sessions close, and finally
 //! the services stop. Each child may be killed at any time, because its state lives outside the actor. This applies to
 //! the registry, the caches and the bound socket.
+//!
+//! `inspector-apart`, `custody`, `durable`, `mesh`, `contacts`, `sessions`, `transport`, `port-mapper` and `discovery` run
+//! only if the node has a cookie. `mesh` and `port-mapper` can be switched off, and `discovery` runs only if a strategy is
+//! configured. `tables-file` runs only if the tables are stored in a file. Without `.tables(..)` on the builder, `tables`
+//! is added on first use. With a database (`store` on the builder), a child `store` before `tables-file` renews the node's
+//! lease there.
 
 use starlings_replication::Services;
 use starlings_runtime::service::Problem;

@@ -1,4 +1,13 @@
 //! Finds the instance of a key for the routers of the runtime, by asking the host of its shard.
+//!
+//! The host's method `open` answers as soon as the instance has a mailbox, so no cast waits for an `init`. With
+//! `is_started` it waits for the start, which serves `Ref::pid`, calls from `terminate`, and the methods of `via` that
+//! report a failed start.
+//!
+//! A host that has reached `max_actors` refuses a new key with `Full`, unless the key has a backlog, whose casts were
+//! already accepted. After a refusal, a router asks again once a second. When it has been refused for 30 s, with no gap of
+//! 10 s or more, all its queued casts become dead letters. The age of the casts is not enough for that, because an instance
+//! that fails to start returns them, and they are queued anew.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,6 +6,9 @@
 //! A pool must wait for any connection, report a wrong password at once, drop all idle connections in a failover, and
 //! be created outside a runtime. Adapting a general pool to that would leave most of this code. The program pushes a
 //! new password, or names a file, because a callback would need its own time limit and errors.
+//!
+//! If a login fails and no connection is open, the node repeats an operation on states or locks for 5 s, and the job store
+//! does the same for the program's operations on a queue. A renewal whose own connection is refused uses one of the pool.
 
 mod connections;
 mod lines;

@@ -10,6 +10,14 @@
 //! ```
 //!
 //! Invariant: a shard opens only with the notes of all connected nodes, whatever has become of its earlier owners.
+//!
+//! - A note is valid for twice the kind's `shutdown` time plus 10 s, and is renewed after each `shutdown` time while the
+//!   actor runs.
+//! - A last note, without a time, follows the actor's value and backlog when it has exited.
+//! - A note lapses after its time, and while its node has been disconnected for more than 2 s. That delay lets a connection
+//!   be reset without starting a second instance.
+//! - If the shard moves again, its notes go with it.
+//! - A shard waits at most 8 s for the notes of other nodes.
 
 use std::time::Duration;
 

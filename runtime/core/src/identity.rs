@@ -2,6 +2,10 @@
 //!
 //! A [`NodeId`] is the name alone. A [`NodeInstance`] is the name and the incarnation, and is part of every pid. Names
 //! are validated when they are created, so other modules can rely on their format.
+//!
+//! An incarnation is the time of its node's start, which rises without a disk or another node, whereas a random number
+//! would let an old incarnation displace a new one. The price is that peers may refuse a node whose clock was set back, and
+//! that two processes with one name look like a restart.
 
 use std::fmt;
 use std::str::FromStr;

@@ -12,6 +12,9 @@
 //!
 //! The functions that do the work are never inlined, which also lets a crate reuse the instances of its dependencies. They
 //! avoid closures and iterator adapters, because each of those is compiled again for each type of entry.
+//!
+//! Seeds and stored bytes need a fixed order, which rules out hash tables. The map of the crate `indexset` compiles to as
+//! much code as std's.
 
 mod chunks;
 mod entry;

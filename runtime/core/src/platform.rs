@@ -2,6 +2,8 @@
 //! numbers and files. A [`Simulator`] can replace them to make a test deterministic.
 //!
 //! The monotonic clock is not here, since tokio can pause its own.
+//!
+//! We rejected turmoil, which seeds tokio only under `tokio_unstable`, and madsim, which replaces tokio and parts of libc.
 
 mod simulator;
 

@@ -6,6 +6,10 @@
 //!
 //! A write that times out is cancelled at once, so that it is decided even if nobody asks for its outcome. While one
 //! request is in flight, the next ones gather on their node, which lets 16 callers commit a fifth more.
+//!
+//! Locks belong to the same session, so one renewal serves all locks of a node. A renewal is a linearizable read, so it
+//! needs no log entry. The price is that a killed process keeps its locks until its session ends, and that waiters on
+//! different nodes have no order.
 
 use std::time::Duration;
 

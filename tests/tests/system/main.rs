@@ -2,7 +2,11 @@
 //!
 //! A seed draws a [`Plan`](plan::Plan): the size of the cluster, its settings and its load. Clients then run on all nodes
 //! while faults happen. When the faults have stopped, the answers that the clients got are compared with what the cluster
-//! holds. `docs/contributing/testing.md` says how to run more seeds, and how a new feature joins.
+//! holds. The comparison is repeated after a restart of all nodes.
+//!
+//! The test finds the bugs between protocols, and in the files and handles that the protocols' own simulations leave out.
+//! To add a feature, start it in `company.rs`, add an `Action` for its requests to `load.rs`, and call its check from
+//! `main.rs`.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 

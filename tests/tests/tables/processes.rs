@@ -5,6 +5,10 @@
 //!
 //! For long runs, `STARLINGS_HISTORY_SECONDS` sets how long random faults are injected, and `STARLINGS_KILLS` how often
 //! all nodes are killed at once. `STARLINGS_HISTORY_SEED` chooses the faults and the transactions.
+//!
+//! Transactions, linearizable reads, watches and saved state must be strictly serializable, and the lock linearizable. The
+//! histories do not cover range reads, indexes, changes of voters or disk faults. A failing test keeps a folder under
+//! `target/tmp`, with the history and each node's log and file.
 
 mod clients;
 mod faults;

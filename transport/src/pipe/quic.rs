@@ -15,6 +15,8 @@
 //! This module does two things that the operating system does for TCP. A shutdown waits until the other end has
 //! received everything, because dropping the connection closes it at once (`quic/stream.rs`). And a dial sends a probe
 //! datagram to find out whether anything listens at the port, because QUIC would only time out.
+//!
+//! Streams of one connection would also share one congestion window.
 
 use std::any::Any;
 use std::io;

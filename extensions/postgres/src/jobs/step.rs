@@ -1,5 +1,8 @@
 //! A step of a dispatcher. One statement reads the queue and another commits, while a third deletes the jobs that have
 //! succeeded. Only failures and cron jobs need their rows to be read. In a backlog, several steps can share one snapshot.
+//!
+//! The deletion finds each job by the token of its attempt, and a failed job is written only if its `revision` is
+//! unchanged. Claiming jobs without reading them was no faster, and lost the order between functions.
 
 use std::collections::VecDeque;
 use std::time::Duration;

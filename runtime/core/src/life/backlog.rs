@@ -16,6 +16,17 @@
 //! Without a lost session, losing a cast is worse than handling it late, so the other casts of a losing instance go to
 //! the winner. Making senders wait for those casts would need a request for each name, and a wait for the loser's
 //! handler. The stale casts of all senders are dropped, because recording the sender would cost every message.
+//!
+//! A backlog also becomes dead letters in these cases:
+//!
+//! - The owner has registered the name after its start.
+//! - The name has had no owner for 30 s, and no supervisor is going to start one. The deadline is kept with the backlog, on
+//!   whichever node holds it, and ends when the name gets an owner.
+//! - Its last supervisor removes it or gives up.
+//! - Its batch was on its way to a node that is lost, and the name has another owner. A value is sent again then, but a
+//!   cast must not be handled twice.
+//! - Its node shuts down. The reason is `Shutdown`, or `CannotHandOff` if the backlog was sent and is not acknowledged,
+//!   since it may have arrived.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;

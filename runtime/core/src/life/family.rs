@@ -8,6 +8,11 @@
 //! even if the parent's node is lost.
 //!
 //! Invariant: the waits cannot form a cycle, because only parents wait, and a parent is older than its children.
+//!
+//! A pause between restarts would hide most name clashes with the old instance's children, but the two instances would
+//! still overlap. The whole exit waits, and not only the restart, so that standbys, keyed actors and monitors need no rule
+//! of their own. The price is that the `Down` of a parent comes later: by a round trip for remote children, and by up to 5
+//! s for a child that does not stop.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! Generic code is compiled again for each actor type of a program. So only the path of an ordinary local message is generic,
 //! and everything else works through [`ActorType`] and [`AnyMessage`].
+//!
+//! A release build shares a generic function with later crates only if it is `#[inline(never)]`.
 
 use std::any::{Any, TypeId};
 

@@ -7,6 +7,9 @@
 //! Messages count against the capacity. Events (an [`Info`], such as a down, an exit, a timer or a node event) do not,
 //! because there are never more of them than the actor has asked for. Exit signals that are sent with `exit` are the
 //! exception, and have their own limit.
+//!
+//! Events share the queue with messages, so a `Down` follows the messages that were sent before it. A bounded tokio channel
+//! would need a semaphore operation for each message, and a second queue for events.
 
 mod arrived;
 mod calls;

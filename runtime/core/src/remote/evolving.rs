@@ -5,6 +5,9 @@
 //! encodings in one message if the greeting does not tell. A message is therefore never sent twice, and keeps its order.
 //!
 //! Invariant: a call is answered in the encoding in which it was read, and the caller can tell which that was.
+//!
+//! If the greeting lists neither key, the last entry is a copy: its name is empty, its form is `position` in ASCII with the
+//! least byte first, and its value is that key, the check as bytes, and the positional arguments.
 
 use bytes::Bytes;
 use postcard::Error;

@@ -7,6 +7,14 @@
 //! The shape is found by running the type's own `Deserialize` against a deserializer that generates sample values and
 //! records what it is asked for. If a type rejects a sample, it is described up to that point, which is the same in
 //! every build. The fields after that point are covered by a second hash: see `checks`.
+//!
+//! The text of a schema is made in passes. Pass n follows the n-th variant of each enum, or its last one. While an enum
+//! that the pass came to has more variants, `|` and another pass follow, up to 64; if there would be more, the text ends
+//! with `|`. A pass ends after a word that is more than 12 deep, after the 4097th word of all passes and each later one,
+//! after `any` and `ignored`, and where a type refuses the value that is made up for it: `false`, 1, `a`, the string `a@a`,
+//! the byte `a`, an option with a value, a list or map of one element. The first word is 0 deep, and what is inside an
+//! option, list, tuple, map, struct or enum one deeper; fields of a variant are one deeper again if there are several or
+//! they have names. An enum whose own word ends the pass asks for no other pass.
 
 mod checks;
 mod digest;

@@ -3,6 +3,10 @@
 //!
 //! One sender's envelopes leave in order. Senders that wait for the same lane share it by bytes (fair queueing),
 //! so requests of one size leave in order of arrival, and a small one does not wait for all large ones.
+//!
+//! A request waits on its own node, because there it can be withdrawn at its deadline, and so is safe to retry; in a larger
+//! socket buffer it could not. Requests and casts have separate shares of a lane, because whichever kind waits would
+//! otherwise keep the lane full. Under overload, old requests are refused, or each would be sent too late for its answer.
 
 use std::time::Duration;
 

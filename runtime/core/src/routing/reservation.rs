@@ -2,6 +2,9 @@
 //!
 //! Casts do not expire while a reservation of their address is held. Reservations of local addresses are counted on their
 //! node. For a cluster name, every node sees the supervisor in the group of the name's candidates.
+//!
+//! The last supervisor sends `ChildRemoved` when it removes the child or gives up, which uses up the time of the queued
+//! casts. For a local name on another node, `ChildName` announces both the reservation and the removal.
 
 use std::sync::Arc;
 

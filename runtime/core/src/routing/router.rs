@@ -1,5 +1,9 @@
 //! The router of one address, as its senders use it. While the router is bound to a started instance and nothing is queued,
 //! senders send directly. Otherwise they queue their casts, and `driver` sends them.
+//!
+//! A router binds to a pid, and a closed mailbox returns its casts. Putting the key on each message would cost bytes and a
+//! lookup. Forwarding by the old node needs hop limits, and keeps a leaving node alive. With one lane for each shard, a
+//! long cast would delay the other senders to that shard.
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;

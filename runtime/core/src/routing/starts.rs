@@ -2,6 +2,10 @@
 //!
 //! The sender asks before it sends. If a starting instance returned casts instead, it could accept a later cast while an
 //! earlier one is on its way back.
+//!
+//! Casts to a starting key wait on its host, whereas other `Ref`s keep their casts until an instance has finished `init`.
+//! Keys start all the time, so a sender's short queue would refuse ordinary bursts, and each first cast would cost another
+//! round trip. The host keeps the casts through failed starts, and reports a long wait.
 
 use std::sync::Arc;
 use std::task::Waker;

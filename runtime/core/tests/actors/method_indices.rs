@@ -226,7 +226,7 @@ async fn the_flags_of_a_trace_are_sent() {
     assert!(kept.0.lock()[0].starts_with(&[39, 0, 7, 172, 2]), "{kept:?}");
 }
 
-/// As in `docs/contributing/protocol/envelopes.md`.
+/// An actor whose method keys are pinned.
 #[derive(Debug)]
 struct Golden(i64);
 

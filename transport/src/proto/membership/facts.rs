@@ -2,6 +2,13 @@
 //!
 //! A member that hears from no other one needs no second accuser. It reaches its verdicts after half a minute among
 //! three members, and after hours among a thousand.
+//!
+//! The second accuser, the pings to members that are down, and the digest in a `Sync` are our additions to SWIM, as are
+//! these rules:
+//!
+//! - About ten of the members that hear of a suspicion ping the suspect at once (*vouching*).
+//! - Each member pings the suspect twice more before its own verdict.
+//! - A node that wakes up late postpones its deadlines by as much.
 
 use std::time::Duration;
 

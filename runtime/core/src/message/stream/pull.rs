@@ -12,6 +12,12 @@
 //! The reader sends the next `Pull` when it takes a batch. A stream lasts only as long as its session.
 //!
 //! Pulls bound each stream but not their sum, so a batch waits for a busy connection as a request does.
+//!
+//! A batch is the number of its items, an option of the stream's end, and then the items, each encoded like a reply. The
+//! end is a `Result` of unit and `StreamError`, which is 0 `Failed`: string, or 1 `Call`: `CallError`.
+//!
+//! At most one Pull is open for a stream, and it has no deadline, so items stay in order. A Pull for an unknown stream is
+//! answered with `NoConnection`, so only a batch can say that a stream is complete.
 
 use std::collections::VecDeque;
 use std::pin::pin;

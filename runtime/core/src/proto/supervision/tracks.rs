@@ -3,6 +3,9 @@
 //! A *track* is a serial queue: it handles work in order of arrival, as an OTP supervisor does for all its children.
 //! Under `OneForAll` and `RestForOne`, all children share one track. Otherwise each child has its own track, so that a
 //! slow child does not delay the others.
+//!
+//! A supervisor that waited for `init`, as in OTP, would hang with its child. The price of starting children in tasks is
+//! that an unwanted child that hangs in `init` is killed only when `init` returns or times out.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,16 @@
 //! The hash of a type over all its fields and variants. Each of them is reached by a separate run of `Deserialize`.
+//!
+//! The hash of a type is that of its word, a space, and the hashes of its parts. The parts are all fields, all variants,
+//! the value of an option, the element of a list, the key and value of a map, and the first 64 elements of a tuple.
+//!
+//! - Borrowed strings and bytes have the words of owned ones.
+//! - Each name that serde lists is a part, so an alias repeats its field. A part that is never read, such as the extra
+//!   variant that an alias causes, has the empty word.
+//! - A struct or enum within itself counts as its word without parts. Where it occurs again later, it has the hash that it
+//!   got first.
+//! - The first hash of a check has the empty word and two parts: the arguments, and the reply or `unit`. No argument is
+//!   `unit`, one is itself, and several are a tuple.
+//! - If a tuple element accepts no sample, the later ones have the word `?`, and the node logs a warning.
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -6,6 +6,10 @@
 //!
 //! The codec recurses without a bound, so the depth of a value is checked before it is encoded (`walk`) and before it
 //! is decoded (`scan`).
+//!
+//! We chose MessagePack because `ciborium` decoded CBOR three times slower, and other codecs altered a `serde_json::Value`.
+//! A stored schema cannot describe tagged enums. The price is that a small struct takes more than twice the bytes, and that
+//! each write decodes its value once.
 
 mod complete;
 pub(crate) mod scan;

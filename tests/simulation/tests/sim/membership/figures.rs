@@ -1,6 +1,14 @@
-//! Measures detection time, accuracy and traffic for the section "Figures" of `docs/contributing/protocol/membership.md`.
+//! Measures detection time, accuracy and traffic.
 //!
 //! For a more thorough measurement, set `STARLINGS_SEEDS=5`, and `STARLINGS_MEMBERSHIP=long` for longer runs.
+//!
+//! Simulated, so the same on every machine, with default times and a latency of 1 to 20 ms: `STARLINGS_MEMBERSHIP=long
+//! cargo test --release -p starlings-simulation --test sim figures -- --include-ignored --nocapture`.
+//!
+//! - Crash to last verdict: 11 s among 100 hosts, 13 s with 10 % loss, 35 s with 30 %; 16 s when ten of 1000 crash at once,
+//!   18 s with 10 % loss.
+//! - A host at rest sends about 90 bytes a second, or 4 KB among 1000 hosts with 10 % loss.
+//! - No verdict was false, nor in 60 s with 10 % loss and a third of 100 hosts starved.
 
 #![expect(clippy::indexing_slicing, reason = "a simulation that contradicts itself has to end")]
 

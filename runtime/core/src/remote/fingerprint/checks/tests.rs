@@ -115,7 +115,7 @@ fn a_method_that_its_key_covers_has_no_check() {
     assert!(check::<(String, Vec<u64>, Duration, crate::AnyPid)>().is_empty());
 }
 
-/// The example of `docs/contributing/protocol/envelopes.md`, computed as that page says.
+/// A check that is computed by hand, as the module `digest` specifies it.
 #[test]
 fn checks_have_golden_bytes() {
     let node = |word: &str, parts: &[[u8; 8]]| {
