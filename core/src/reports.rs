@@ -1,6 +1,6 @@
 //! The reports that every node has; the module `inspection` describes them.
 //!
-//! The observer and the shell derive rates from two polls, so the first poll has none.
+//! Readers derive rates from two polls, so the first poll has none. No report knows an actor's processor time.
 
 mod actor;
 mod actors;

@@ -16,6 +16,8 @@
 //! and then read or change the frames; preventing that takes an encrypted pipe. The proofs also cover the channel
 //! binding of such a pipe: an attacker who decrypts the traffic has a different channel to each end, and a proof for
 //! one channel is invalid on the other.
+//!
+//! Erlang's proof is an MD5 hash of the cookie and a number, whereas ours covers what both ends have said.
 
 use starlings_runtime::{NodeId, NodeInstance};
 

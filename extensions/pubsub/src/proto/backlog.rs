@@ -2,6 +2,7 @@
 //!
 //! An event's finish time is that of its topic's previous waiting event, or else that of the event that was sent last, plus its
 //! size. The earliest event is sent first. The latest is dropped first, and is the newest of the topic with the largest backlog.
+//! An event of a quiet topic therefore waits for the link's window, and for about its own size from each other topic.
 //!
 //! Invariant: the events of a topic leave in order, and a dropped one is represented by an item that leaves after the topic's
 //! earlier events and before its later ones.

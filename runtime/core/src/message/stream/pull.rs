@@ -18,6 +18,8 @@
 //!
 //! At most one Pull is open for a stream, and it has no deadline, so items stay in order. A Pull for an unknown stream is
 //! answered with `NoConnection`, so only a batch can say that a stream is complete.
+//!
+//! `Pull` needs no capability flag, because it goes only to a node that has opened a stream.
 
 use std::collections::VecDeque;
 use std::pin::pin;

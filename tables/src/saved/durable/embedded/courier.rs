@@ -5,6 +5,8 @@
 //! A durable actor lists the types to which it sends. A new instance knows only the name of a stored message's actor
 //! type, and a call needs the Rust type. The compiler checks `sends_to`, whereas a registry on the node could lack a
 //! type after a restart.
+//!
+//! Lines share no limit on their requests in flight, because unreachable receivers would use it up and delay the others.
 
 use std::sync::Arc;
 
