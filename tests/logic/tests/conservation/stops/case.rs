@@ -156,7 +156,10 @@ impl Case {
     }
 
     pub(super) fn crashes(self, stage: usize) -> bool {
-        let is_awaited = self.drains() && self.stop != Stop::Actor && !self.has_successors();
+        // A node that has begun to stop its actors starts none.
+        let is_awaited = self.drains()
+            && !matches!(self.stop, Stop::Actor | Stop::NodeWithoutDrain)
+            && !self.has_successors();
         stage == LAST_STAGE
             && self.load == Load::Restart
             && self.address != Address::Pid

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::case::{Case, IDLE_TIME, Load, Stop};
 use super::stage::{Instance, Item, Ledger, Shared};
+use crate::addresses::Address;
 use crate::case::{Nodes, Step};
 
 /// How much longer than its work a stop may take, for round trips to the other node.
@@ -75,7 +76,11 @@ impl Verdict<'_> {
         }
 
         let idle = self.ended - self.ledger.last_work_at.unwrap_or(self.began);
-        let delay = if self.case.stop == Stop::IdleOwner { IDLE_TIME } else { Duration::ZERO };
+        let mut delay = if self.case.stop == Stop::IdleOwner { IDLE_TIME } else { Duration::ZERO };
+        if self.case.address == Address::PlacedChild {
+            // Another node is asked only after the idle time, and a later sweep finds its answer.
+            delay *= 2;
+        }
         if self.case.load.is_finite() && idle > delay + OVERHEAD_MAX + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));
         }
