@@ -77,9 +77,9 @@ impl Verdict<'_> {
 
         let idle = self.ended - self.ledger.last_work_at.unwrap_or(self.began);
         let mut delay = if self.case.stop == Stop::IdleOwner { IDLE_TIME } else { Duration::ZERO };
-        if self.case.address == Address::PlacedChild {
-            // Another node is asked only after the idle time, and a later sweep finds its answer.
-            delay *= 2;
+        if self.case.address == Address::PlacedChild && self.case.has_timers {
+            // The other node cannot tell the casts of timers from work, so each of its rounds waits behind them.
+            delay += secs(1);
         }
         if self.case.load.is_finite() && idle > delay + OVERHEAD_MAX + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));
