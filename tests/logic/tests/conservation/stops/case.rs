@@ -162,7 +162,7 @@ impl Case {
             && !self.has_successors();
         stage == LAST_STAGE
             && self.load == Load::Restart
-            && self.address != Address::Pid
+            && !matches!(self.address, Address::Pid | Address::RefToPid | Address::Group)
             && is_awaited
     }
 
