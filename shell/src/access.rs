@@ -26,6 +26,13 @@ pub(crate) fn builder(args: &Args) -> Result<NodeBuilder, Box<dyn Error>> {
         let name = certified_name(args, &credentials)?;
         return Ok(Node::builder(&name).cookies(cookies).pipe(TlsPipe::new(credentials)));
     }
+    #[cfg(not(feature = "tls"))]
+    if variables(args)
+        .iter()
+        .any(|(name, file)| name == "STARLINGS_TLS_CERT_FILE" && !file.is_empty())
+    {
+        return Err("TLS needs the feature `tls` of starlings-shell".into());
+    }
     Ok(Node::builder(&args.name).cookies(cookies))
 }
 

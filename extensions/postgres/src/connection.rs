@@ -290,11 +290,11 @@ impl From<Failure> for DatabaseError {
         let message = error.message();
         if [SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME].contains(error.code()) {
             Self::Misconfigured(format!(
-                "the schema `starlings` is missing: call `migrate` first ({message})"
+                "the schema `starlings` is missing: call `migrate` first; for the runner, restore the data, or restart all nodes and run `init` ({message})"
             ))
         } else if [SqlState::UNDEFINED_FUNCTION, SqlState::CASE_NOT_FOUND].contains(error.code()) {
             Self::Misconfigured(format!(
-                "the schema `starlings` is too old for this operation: call `migrate` first ({message})"
+                "the schema `starlings` is too old for this operation: call `migrate` first, as the runner does at its start ({message})"
             ))
         } else if error.code().code() == ROW_TAKEN {
             Self::Rejected(|| TableError::Replaced)

@@ -125,7 +125,7 @@ async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
 
 /// Returns the row of a statement that has read `starlings.meta`.
 pub(crate) fn meta_in(rows: Vec<Row>) -> Result<Row, DatabaseError> {
-    let why = "`starlings.meta` is empty: restore the database's data, or call `migrate` to begin without it";
+    let why = "`starlings.meta` is empty: restore the database's data, or call `migrate` to begin without it (for the runner, restart all nodes and run `init`)";
     only(rows).map_err(|_| DatabaseError::Misconfigured(why.to_owned()))
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn check_row(meta: &Row) -> Result<(), DatabaseError> {
     let (version, own) = (version_in(meta, "version")?, MIGRATIONS.len());
     let why = if version < VERSION_MIN {
         format!(
-            "the schema `starlings` has version {version}, but this build needs {VERSION_MIN}: call `migrate` first"
+            "the schema `starlings` has version {version}, but this build needs {VERSION_MIN}: call `migrate` first, as the runner does at its start"
         )
     } else if own < version_in(meta, "oldest_client")? {
         format!(

@@ -151,6 +151,8 @@ async fn the_certificate_authority_is_replaced_without_a_restart() {
                 .await;
         }
     }
+
+    site.run_on(4, "cp new/node.pem new/node.key new/ca.pem .").await.unwrap();
     site.start(&[4]).await;
     site.counts(4).await;
 }

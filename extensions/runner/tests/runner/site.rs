@@ -48,14 +48,12 @@ pub(crate) fn script(words: &str) -> &'static str {
 impl Site {
     /// Gives each host its cookie and certificate, and starts nothing.
     pub(crate) async fn new() -> Self {
-        let mut site = Self {
+        let site = Self {
             services: [(); 4].map(|()| Service::new("counters")),
             addresses: [(); 4].map(|()| free_address()),
             changes: BTreeMap::new(),
             count: 0,
         };
-        // A node keeps serving for a sixth of this time.
-        site.set("GRACE_PERIOD", "9");
 
         site.run(script("> cookie")).await;
         site.distribute("cookie");
