@@ -10,7 +10,7 @@ use std::{net::SocketAddr, path::Path};
 use starlings_core::nodes::NodeId;
 use starlings_runtime::ordered::OrdSet;
 
-use super::{Settings, TLS_FILES};
+use super::{Settings, TLS_FILES, database_of};
 
 impl Settings {
     pub(crate) fn check_tls_files(&mut self) {
@@ -92,6 +92,9 @@ impl Settings {
 
     /// Needs the defaults.
     pub(super) fn check_copy(&mut self) {
+        if let Some(Err(why)) = self.value("COPY_TO").map(check_location) {
+            self.refuse(format_args!("COPY_TO {why}"));
+        }
         if self.has("COPY_TO") && !self.has("TABLES") {
             self.refuse("COPY_TO is set, but this node has no tables to copy: unset it if the move is complete");
         }
@@ -111,6 +114,34 @@ impl Settings {
 /// its password would be logged.
 pub(crate) fn is_folder(place: &str) -> bool {
     place.starts_with('.') || Path::new(place).has_root()
+}
+
+/// Fails if a parameter of the URL seems to choose the place of the data, but the store would only warn about it.
+pub(crate) fn check_location(url: &str) -> Result<(), &'static str> {
+    let Some((location, query)) = url.rsplit_once('?') else { return Ok(()) };
+    let number = location.split('/').nth(3).filter(|path| !path.is_empty()).unwrap_or("0");
+
+    for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        match (database_of(url), name) {
+            (Some("postgres"), "options") if value.contains("search_path") => {
+                return Err(
+                    "must not set `search_path`, because the data is always in the schema `starlings`: give each cluster a database of its own",
+                );
+            }
+            (Some("redis"), "db" | "database") if value != number => {
+                return Err(
+                    "must have the database in its path, as in redis://cache/2, instead of the parameter `db` or `database`",
+                );
+            }
+            (Some("redis"), "namespace" | "prefix" | "keyPrefix" | "key_prefix") => {
+                return Err(
+                    "must not have a namespace or prefix for keys: give each cluster a database of its own, as in redis://cache/2",
+                );
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn is_bad_name(name: &str) -> bool {

@@ -154,6 +154,8 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("TLS_KEY", "-----BEGIN PRIVATE KEY-----\nS3cret")], "TLS_KEY is not a setting"),
         (&[("CREATE_UNTIL", "true")], "CREATE_UNTIL must"),
         (&[("STORE", "-"), ("VOTERS", "-"), ("DISCOVER", "-")], "STORE must be a folder"),
+        (&[("COPY_TO", "mysql://shop:S3cret@db")], "COPY_TO must be a postgres://"),
+        (&[("COPY_TO", "postgres://db?options=-csearch_path=a")], "COPY_TO must not set"),
         (&[("CREATE", "false")], "CREATE must"),
         (&[("GRACE_PERIOD", "-1m")], "GRACE_PERIOD must"),
         (&[("NAMES", "no")], "NAMES must"),
