@@ -97,6 +97,6 @@ def postgres():
     Path("postgres/pg_hba.conf").write_text("host all all samenet trust\n")
 
     with server(f"{programs}/postgres -D postgres -h {SERVER} --unix_socket_directories=", signal.SIGQUIT, "postgres"):
-        until("PostgreSQL is ready", lambda: run(f"{programs}/pg_isready -h {SERVER}"))
+        until("PostgreSQL is ready", lambda: run(f"{programs}/pg_isready -h {SERVER} -U shop"))
         run(f"{programs}/createdb -h {SERVER} -U shop shop")
         yield

@@ -57,11 +57,8 @@ fn mismatch(credentials: &Credentials, node: &str) -> Option<String> {
     let identity = credentials.identity().filter(|identity| !identity.allows(&node))?;
 
     let (host, names) = (node.host(), identity.names());
-    let has_wildcard = names.iter().any(|name| name.starts_with('*'));
-    let hint =
-        if has_wildcard { " (a wildcard covers one label, and needs two after it)" } else { "" };
     Some(format!(
-        "STARLINGS_TLS_CERT_FILE must name the host of STARLINGS_NODE={node}, but the certificate is for {names:?}{hint}: \
-        issue one with the subject alternative name {host}"
+        "STARLINGS_TLS_CERT_FILE must name the host of STARLINGS_NODE={node}, but the certificate's valid DNS names are {names:?}: \
+        issue one with the subject alternative name {host}; a wildcard covers one label, and needs two after it"
     ))
 }
