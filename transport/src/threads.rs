@@ -4,6 +4,9 @@
 //!
 //! A node whose actors block every thread of the program still looks alive to its peers, and still answers their
 //! service requests. A slow service does not delay heartbeats.
+//!
+//! Sharing the thread of the heartbeats would let a slow service make its node look dead. The services' messages cannot use
+//! the control lane, which is exempt from the closing of idle sessions and from the wait after a suspension.
 
 use std::future::Future;
 use std::io;

@@ -1,6 +1,10 @@
 //! Which shards move, so that all nodes have the same number.
 //!
 //! All nodes compute the same list from the same counts, so no two of them give a shard for the same place.
+//!
+//! A host counts the shards of all staying candidates, an offered or closing one for its `next`. Those with more than their
+//! share give to those with less, by a list that is the same on all nodes. No host gives a shard away within 10 s of a
+//! change of the candidates, nor while their views or declarations differ.
 
 use std::cmp::Reverse;
 use std::iter::repeat_n;

@@ -3,6 +3,9 @@
 //!
 //! The deletion finds each job by the token of its attempt, and a failed job is written only if its `revision` is
 //! unchanged. Claiming jobs without reading them was no faster, and lost the order between functions.
+//!
+//! Rechecks apply deferred outcomes, and a new dispatcher loads them instead of inheriting their attempts. Their jobs do
+//! not count towards the queue's `limit`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -12,6 +12,11 @@
 //! Actors that pass single messages never have a backlog, and tokio runs up to 244 of them between two looks at its timers.
 //! So the thread has a turn too, which is the sum of its slow polls. Once that is over, each actor steps aside before it
 //! runs, so the thread's queue empties and tokio polls timers and sockets. The first actor to return begins the next turn.
+//!
+//! We rejected a run queue of our own, although a prototype was about a tenth faster on one thread. Its actors shared one
+//! task's turn, so they starved beside busy tasks, and a handler that blocked held up every actor that it had woken. A call
+//! from a task passed through two schedulers and became slower, and simulations would have tested another scheduler than
+//! programs use.
 
 use std::cell::Cell;
 use std::future::poll_fn;

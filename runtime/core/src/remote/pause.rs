@@ -11,6 +11,9 @@
 //! lanes bound how many there are, and a peer that keeps sending far beyond that loses its session. Signals and replies
 //! are never paused. A single method can be paused too, under a key of its own, if its guard has postponed too many
 //! messages.
+//!
+//! In Pause and Resume, the key of a receiver is its serial, or the hash of the name that was cast to; for one method,
+//! xored with the method's key as a little-endian `u64`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

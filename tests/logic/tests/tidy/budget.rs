@@ -7,6 +7,9 @@ use super::{report, sources};
 /// The most words that the pages for users may have together, counted as by `wc -w`.
 const MANUAL_WORDS_MAX: usize = 33_000;
 
+/// The most words that the pages for contributors may have together.
+const CONTRIBUTOR_WORDS_MAX: usize = 25_000;
+
 /// The most words that each page may have. STYLE.md says where the facts belong that do not fit.
 const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("README.md", 950),
@@ -73,6 +76,19 @@ fn the_manual_keeps_to_its_word_budget() {
         complaints.push(format!("the manual has {total} words; at most {MANUAL_WORDS_MAX}"));
     }
     report(&complaints);
+}
+
+#[test]
+fn the_pages_for_contributors_keep_to_their_word_budget() {
+    let papers = ["ARCHITECTURE.md", "CONTRIBUTING.md", "STYLE.md"];
+    let mut total = 0;
+    for (path, text) in sources(&["."]) {
+        if path.starts_with("docs/contributing/") || papers.contains(&path.as_str()) {
+            total += text.split_whitespace().count();
+        }
+    }
+
+    assert!(total <= CONTRIBUTOR_WORDS_MAX, "{total} words; at most {CONTRIBUTOR_WORDS_MAX}");
 }
 
 #[test]
