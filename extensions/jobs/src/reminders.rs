@@ -166,9 +166,13 @@ impl Reminders {
     /// for it. After a shutdown, a replaced instance or a lost node, it is retried too, but that is not a failure.
     ///
     /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. Whatever `call` does after the
-    /// first such commit is not retried, so let the handler enqueue a job for further work. A call can still take effect twice if it
-    /// is `#[local]` or has an idempotency key, or if the actor's node does not run `Reminders`. With `durable = true` instead of
-    /// `Strict`, `call` must return the call itself: any other future runs to its end at least once, and is not told what it missed.
+    /// first such commit is not retried, so let the handler enqueue a job for further work. With `Strict`, the reminder waits and is
+    /// reported while the actor's node does not run `Reminders`.
+    ///
+    /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed. For a day,
+    /// a call through the given `Ref` that has committed without an `Err` returns its first reply if a retry repeats it with equal
+    /// arguments. The same applies on a node without `Reminders`. The handler does run again if it is `#[local]`, if its reply and jobs
+    /// exceed 512 KiB, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -284,17 +288,18 @@ where
     let codec = A::durable_codec().and_then(|codec| codec.downcast_ref::<Codec>().copied());
     // With `durable = true`, programs may rely on the retry of whatever their future does after a call.
     let is_one_call = TypeId::of::<C>() == TypeId::of::<RefCall<A, R>>();
-    let outcome = if let Some(codec) = codec
-        && (is_one_call || codec.is_strict)
-    {
-        // Each earlier run of this job has delivered one occurrence.
-        let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
-        delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());
+    let outcome = if let Some(codec) = codec {
+        let may_end = is_one_call || codec.is_strict;
+        if may_end {
+            // Each earlier run of this job has delivered one occurrence.
+            let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
+            delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());
+        }
         deliver_durably(
             run,
             actor,
             codec,
-            ending::Attempt { node: node.clone(), job, delivery, period },
+            ending::Attempt { node: node.clone(), job, delivery, period, may_end },
         )
         .await
     } else {
@@ -309,14 +314,15 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     codec: Codec,
     attempt: ending::Attempt,
 ) -> Outcome {
-    let (reminder, is_periodic) = (attempt.delivery.reminder.clone(), attempt.period > 0);
+    let reminder = attempt.delivery.reminder.clone();
+    let counts_missed = attempt.may_end && attempt.period > 0;
     let (node, to) = (attempt.node.clone(), (*actor).as_ref().clone());
     let reminding = Arc::new(Reminding::new(node, to, codec, Box::new(attempt)));
     let detour = Arc::downgrade(&reminding);
     let mut outcome = run(Ref::with_detour(&actor, detour), reminder).await;
 
     // Even if the handler had no effect, the missed occurrences must not be counted again.
-    if is_periodic
+    if counts_missed
         && matches!(outcome, Outcome::Succeeded(_))
         && let Err(error) = reminding.end().await
     {
@@ -324,6 +330,12 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     }
     match reminding.progress() {
         Progress::Open | Progress::Ended => outcome,
+        Progress::Begun => {
+            if let Some(reminding) = Arc::into_inner(reminding) {
+                reminding.forget();
+            }
+            outcome
+        }
         Progress::Withdrawn => Outcome::Interrupted,
     }
 }

@@ -99,7 +99,7 @@ pub enum CallError {
     /// or half as much from the same sender. Once waiting requests have timed out, a call also fails if it has waited for more
     /// than a quarter of its timeout, so that the connection carries calls that can still be answered in time.
     #[error(
-        "overloaded: the actor's mailbox, or the send queue to its node, is full; the call was not handled"
+        "overloaded: the actor's mailbox, or the send queue to its node, is full; the call was not handled (a durable actor also refuses a call that sends to a full backlog: see `durable list` in the shell)"
     )]
     Overloaded,
     /// The call or its reply could not be encoded or decoded, or the two nodes have different schemas for the method.
@@ -108,8 +108,11 @@ pub enum CallError {
     #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded call is larger than the limit for messages between nodes, and was not handled. Only the caller's own
-    /// node reports this error; a reply that is too large causes `BadMessage`.
-    #[error("the message has {bytes} bytes, but the limit between nodes is {bytes_max}")]
+    /// node reports this error; a reply that is too large causes `BadMessage`. It is also the error of a durable handler that was
+    /// rolled back for its size.
+    #[error(
+        "the message has {bytes} bytes, but the limit between nodes is {bytes_max} (for a durable actor, this may be the limit on what one handler stores)"
+    )]
     TooLarge {
         /// The size of the call in bytes, including its header.
         bytes: usize,

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | `stores` | the decisions on whose store is the type's, and on who alone has lost it |
 //! | `asking` | the questions and answers of the hosts |
+//! | `sharing` | whether the hosts of another type have this node's store |
 //! | `sides` | the decisions on which side of a partition has the type |
 //! | `host_list` | the store's list of the type's hosts |
 
 mod asking;
 mod host_list;
+mod sharing;
 mod sides;
 mod stores;
 
@@ -32,7 +34,8 @@ use crate::proto::{HEARTBEAT, NoQuorumCause, WAIT_MAX};
 use crate::service::Tables;
 use crate::store::StateKey;
 pub use asking::child;
-pub(super) use asking::{DurableHost, Release, releases_of_peers};
+pub(super) use asking::{Release, releases_of_peers};
+pub(super) use sharing::may_have_other_store;
 use sides::{Presence, Side, SideVerdict, Sight};
 use stores::{Role, StoreVerdict, Stores};
 

@@ -38,7 +38,8 @@
 //! has unknown fields, a handler is rolled back if its result cannot be stored with names, as with `Some(None)`.
 //!
 //! After you rename a field, older builds do not see its value, and may store their own under the old name. A build with
-//! `#[serde(alias)]` then uses the value under the new name, unless that is `None`. To lose no update, first deploy the new name as an alias.
+//! `#[serde(alias)]` then uses the value that was changed last. An older build began with the default, so to keep a sum,
+//! first deploy the new name as an alias.
 //!
 //! # Commits and rollbacks
 //!
@@ -61,6 +62,7 @@
 //! # Limits
 //!
 //! The state and the sends of one handler may have 3 MiB together, which is about 25,000 small messages.
+//! Each send counts with the keys of both actors; if only those exceed the limit, the error is `BadMessage`.
 //! Once about 64 MiB wait for one receiver, calls that send to it are
 //! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of request IDs and replies, which is
 //! over a million small ones; only hosts with a replica enforce that.
@@ -90,8 +92,12 @@ mod inbox;
 mod ledger;
 mod listing;
 mod loading;
+mod local_calls;
+mod marks;
+mod memos;
 mod receiving;
 pub(crate) mod record;
+mod relay;
 mod reminders;
 mod reminding;
 mod replied;
@@ -103,6 +109,7 @@ mod serving;
 mod stored;
 mod sweep;
 mod turn;
+mod upkeep;
 mod waking;
 mod wire;
 
@@ -138,6 +145,9 @@ pub mod generated {
     pub use super::wire::{Occurrence, ReminderId};
 }
 
+/// Longer than the default retries of a job.
+const DAY_SECS: u64 = 86_400;
+
 /// A durable actor. `#[actor(name = "..", durable = Strict)]` implements this trait.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a durable actor",
@@ -152,7 +162,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     const IS_STRICT: bool = false;
 
     /// For how many seconds a request ID is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
-    const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { 86_400 } else { 600 };
+    const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { DAY_SECS } else { 600 };
 
     /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
     /// `removed_fields("fax", "address.county")` sets this.
@@ -172,6 +182,10 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     #[doc(hidden)]
     fn request(to: Target, request: Bytes) -> RefCall<Self, Bytes>;
 
+    /// The argument of a call of that method.
+    #[doc(hidden)]
+    fn request_in(message: &Self::Message) -> Option<&[u8]>;
+
     #[doc(hidden)]
     fn encode_stored(message: &Self::Message, out: &mut Envelope) -> Result<(), WireError>;
 
@@ -181,19 +195,20 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     #[doc(hidden)]
     fn decode_stored_reply(method: &str, reply: &[u8]) -> Result<BoxedReply, WireError>;
 
-    /// Runs the handler of a message, and appends its reply. Returns whether that is an `Err`.
+    /// Runs the handler of a message, and appends its reply, or boxes that of a `#[local]` call. Returns whether it is an `Err`.
     #[doc(hidden)]
     fn apply(
         &mut self,
         message: Self::Message,
         cx: &mut Cx<Self>,
         out: &mut Envelope,
+        local: &mut Option<BoxedReply>,
     ) -> Result<bool, WireError>;
 }
 
 /// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.
 ///
-/// The list lets an instance wake its receivers. In a store of 0.1.4, keep a type in it until its messages are delivered.
+/// The list lets an instance wake its receivers. In a store of 0.1.4, or if they have another store, keep a type in it until its messages are delivered.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has not declared that it sends to `{B}`",
     note = "add `sends_to({B})` to the #[actor] attribute of `{Self}`"
@@ -206,7 +221,7 @@ pub trait DurableCx<A> {
     ///
     /// The message is stored in one write with the sender's state. The receiver applies it exactly once, after the earlier
     /// messages of this sender. The message does not need its sender any more, and after a lost node it waits for about 5 s.
-    /// Both actors must use the same store.
+    /// A receiver with another store gets the message more slowly, from any host of the sender's type.
     ///
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).
@@ -229,7 +244,7 @@ pub trait DurableCx<A> {
     ///
     /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its request
     /// IDs stay with their replies until they expire. A later message starts it again. If its node crashes before it exits, a record
-    /// with only its key stays until its next instance exits.
+    /// with only its key stays until a host has started the actor again, as one does within seconds, and that instance exits.
     ///
     /// # Panics
     /// In `init`.

@@ -73,15 +73,19 @@ impl Instance {
     /// nothing behind. If that fails, the next instance of the key does it.
     pub(super) async fn remove_empty_record(self: Arc<Self>) {
         self.flushed().await;
-        if self.traits.is_durable {
+        if self.remove_if_empty().await.is_ok() && self.traits.is_durable {
             Box::pin(self.remove_marker()).await;
         }
+    }
+
+    async fn remove_if_empty(&self) -> Result<(), TableError> {
         let _turn = self.turn.lock().await;
         let has_state = self.state.lock().has_stored_state;
-        if self.record.may_be_empty(has_state)
-            && let Ok(permit) = WritePermit::wait(&self.tables, &self.pid, 0).await
-        {
-            let _ = permit.run(self.record.remove_if_empty()).await;
+        if !self.record.may_be_empty(has_state) {
+            return Ok(());
         }
+
+        let permit = WritePermit::wait(&self.tables, &self.pid, 0).await?;
+        permit.run(self.record.remove_if_empty()).await
     }
 }

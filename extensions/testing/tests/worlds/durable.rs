@@ -6,6 +6,7 @@ mod fields;
 mod jobs;
 mod operating;
 mod poison;
+mod relays;
 mod reminders;
 mod requests;
 mod rows;

@@ -12,10 +12,11 @@ pub type BoxedReply = Box<dyn Any + Send>;
 
 /// Another way for calls to reach a durable actor.
 pub trait Detour: Send + Sync {
-    /// Carries a message of the actor, and returns the reply. After `None`, the caller sends the message in the usual way.
+    /// Carries a message of the actor, and returns the reply. After `None`, the message must be in its place, and the caller sends it
+    /// in the usual way.
     fn call(
         self: Arc<Self>,
-        message: &dyn Any,
+        message: &mut Option<Box<dyn Any + Send>>,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Option<BoxedReply>, RefError>>;
+    ) -> BoxFuture<'_, Result<Option<BoxedReply>, RefError>>;
 }

@@ -92,16 +92,19 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     }
 
     async fn run(self) -> Result<R, RefError> {
-        let Self { target, message, decode, timeout, counted_as } = self;
+        let Self { target, mut message, decode, timeout, counted_as } = self;
         if A::IS_DURABLE
             && let Some(detour) = target.detour()
         {
-            let answer = detour.call(&message, timeout);
-            if let Some(reply) = answer.await? {
+            let mut lent = Some(Box::new(message) as Box<dyn Any + Send>);
+            if let Some(reply) = detour.call(&mut lent, timeout).await? {
                 return Ok(*reply
                     .downcast()
                     .unwrap_or_else(|_| unreachable!("a method has one type of reply")));
             }
+            let returned = lent.and_then(|message| message.downcast().ok());
+            message =
+                *returned.unwrap_or_else(|| unreachable!("the detour has declined the message"));
         }
 
         let watch = (!target.has_deadline()).then(Box::default);

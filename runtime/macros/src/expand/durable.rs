@@ -91,6 +91,7 @@ pub(super) fn impls(actor: &Actor) -> TokenStream {
     let removed_fields = &actor.options.removed_fields;
     let sends = methods(actor).filter_map(|it| send(actor, it));
     let codecs = codecs(actor);
+    let request_in = request_in(actor);
     quote! {
         #[doc(hidden)]
         #[allow(
@@ -128,6 +129,7 @@ pub(super) fn impls(actor: &Actor) -> TokenStream {
                 #by_ref::from(__starlings_to).__starlings_durable(__starlings_request)
             }
 
+            #request_in
             #codecs
         }
     }
@@ -171,6 +173,7 @@ fn codecs(actor: &Actor) -> TokenStream {
         };
         applies.push(quote!(#message::#variant { #(#owned,)* .. } => { #run }));
     }
+    applies.extend(actor.methods.iter().filter_map(|method| apply_local(actor, method)));
     let result = |ok| quote!(::core::result::Result<#ok, #rt::WireError>);
     let (unit, decoded) = (result(quote!(())), result(quote!(Self::Message)));
     let (is_err, boxed) = (result(quote!(bool)), result(quote!(#rt::service::BoxedReply)));
@@ -191,11 +194,42 @@ fn codecs(actor: &Actor) -> TokenStream {
             ::core::result::Result::Ok(__starlings_value)
         }
 
-        fn apply(&mut self, __starlings_message: Self::Message, #cx: &mut #rt::Cx<Self>, #out: &mut #rt::Envelope) -> #is_err {
+        fn apply(&mut self, __starlings_message: Self::Message, #cx: &mut #rt::Cx<Self>, #out: &mut #rt::Envelope, __starlings_local: &mut ::core::option::Option<#rt::service::BoxedReply>) -> #is_err {
             use #durable::generated::PlainReply as _;
             ::core::result::Result::Ok(match __starlings_message { #(#applies)* #other })
         }
     }
+}
+
+/// Generates the arm of `apply` for a `#[local]` call, whose reply cannot be encoded.
+fn apply_local(actor: &Actor, method: &Method) -> Option<TokenStream> {
+    let Method { kind: Kind::Call(reply), is_local: true, function, .. } = method else {
+        return None;
+    };
+    let (durable, message) = (actor.options.durable(), message_ident(actor));
+    let (variant, fields, call) =
+        (variant(function), bound_fields(function, None), invoke(function));
+    Some(quote!(#message::#variant { #(#fields,)* .. } => {
+        let __starlings_value: #reply = #call;
+        let __starlings_is_err = #durable::generated::Replied(&__starlings_value).is_error_reply();
+        *__starlings_local = ::core::option::Option::Some(::std::boxed::Box::new(__starlings_value));
+        __starlings_is_err
+    }))
+}
+
+fn request_in(actor: &Actor) -> Option<TokenStream> {
+    let entry = &actor.methods.iter().find(|method| method.function.is_durable_entry())?.function;
+    let (message, variant, field) =
+        (message_ident(actor), variant(entry), &entry.fields().next()?.name);
+    Some(quote! {
+        #[allow(unreachable_patterns, reason = "an actor may have no other method")]
+        fn request_in(__starlings_message: &Self::Message) -> ::core::option::Option<&[u8]> {
+            match __starlings_message {
+                #message::#variant { #field: __starlings_bytes, .. } => ::core::option::Option::Some(&**__starlings_bytes),
+                _ => ::core::option::Option::None,
+            }
+        }
+    })
 }
 
 /// Generates the method that sends a cast, or a call that returns nothing.

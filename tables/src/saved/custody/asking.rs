@@ -31,17 +31,13 @@ struct Question {
     asker: Status,
 }
 
-/// Whether a peer knows the rows of durable actors. If so, it answers an empty question with one byte: 2 if it hosts such
-/// actors, and otherwise 1.
+/// Whether a peer knows the rows of durable actors. If so, it answers an empty question with one byte.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::saved) enum Release {
-    WithRows { is_host: bool },
+    WithRows,
     Earlier,
     Unknown,
 }
-
-/// A node has this extension once it has hosted a durable actor type.
-pub(in crate::saved) struct DurableHost;
 
 #[derive(Debug)]
 struct Answering;
@@ -73,8 +69,7 @@ impl Effects<()> for Answering {
         reply: Reply<Bytes>,
     ) {
         if question.is_empty() {
-            let is_host = driver.node().find_extension::<DurableHost>().is_some();
-            return reply.send(Bytes::from_static(if is_host { &[2] } else { &[1] }));
+            return reply.send(Bytes::from_static(&[1]));
         }
 
         let Some(Question { about, asker }) = decode(question) else {
@@ -128,7 +123,7 @@ pub(in crate::saved) async fn releases_of_peers(node: &Node) -> OrdMap<NodeId, R
     for (peer, answer) in node.nodes().into_iter().map(ask).collect::<Vec<_>>() {
         let release = match timeout_at(deadline, answer).await {
             Ok(Ok(Ok(bytes))) if bytes.is_empty() => Release::Earlier,
-            Ok(Ok(Ok(bytes))) => Release::WithRows { is_host: bytes.starts_with(&[2]) },
+            Ok(Ok(Ok(_))) => Release::WithRows,
             Ok(Ok(Err(CallError::NoProc))) => continue,
             Ok(Ok(Err(_)) | Err(_)) | Err(_) => Release::Unknown,
         };

@@ -91,7 +91,7 @@ pub(super) struct Staged {
     pub(super) clears: bool,
     /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
     pub(super) is_declined: bool,
-    /// Ends the reminder that is being handled, if the turn commits anything.
+    /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
     pub(super) ending: Option<Change>,
     /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
     pub(super) has_effects: bool,
@@ -110,7 +110,9 @@ impl Book {
     /// Encodes the value for a write, which stands for all commits so far.
     pub(in crate::saved) fn encode(&mut self) -> StateWrite {
         let ledger = self.encode_ledger();
-        join(self.state.as_ref(), &ledger).map_or(StateWrite::Remove, StateWrite::Save)
+        let value = join(self.state.as_ref(), &ledger);
+        self.marker.is_needed |= value.is_none();
+        value.map_or(StateWrite::Remove, StateWrite::Save)
     }
 }
 

@@ -79,8 +79,8 @@ pub trait Idempotent<R> {
     /// get its reply, even if that is an `Err`. To set a `timeout`, do so before this method.
     ///
     /// The ID and the reply are committed with the actor's state, even if the handler changes nothing. They are kept for at least
-    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes only while a host of
-    /// the actor reaches the store, whatever the wall clocks do.
+    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes while a host of
+    /// the actor reaches the store, whatever the wall clocks do, and ten times more slowly while only hosts of other durable actors do.
     ///
     /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`
     /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.
@@ -120,6 +120,8 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
                 | Response::NotBegun
                 | Response::Ended(_)
                 | Response::NoTicket
+                | Response::CannotEnd
+                | Response::Missing { .. }
                 | Response::Applied { .. }
                 | Response::Stale { .. } => Err(DurableError::Full),
             }

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::format::format_in;
 use super::row_store::table_name;
-use super::stored::{Channel, EXPIRIES, MARKS, MESSAGES, META, REQUESTS, change_bytes};
+use super::stored::{Channel, EXPIRIES, MARKS, MESSAGES, META, MessageRow, REQUESTS, change_bytes};
+use super::wire::encode;
 use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{Span, bytes_of};
@@ -47,16 +48,18 @@ pub(crate) async fn copy_rows(view: &View, store: &dyn Store) -> Result<(), Tabl
     let mut bytes = 0;
     for table in [META, MARKS, MESSAGES, REQUESTS, EXPIRIES] {
         for (index, row) in (0_u32..).zip(rows_in(view, table)) {
+            let mut value = Bytes::copy_from_slice(row.value());
             let key = if table == MESSAGES {
+                // Another store may know the message by its old key.
+                if let Some(mut message) = MessageRow::decode(&value) {
+                    message.origin = Some(message.place(row.key()));
+                    value = [encode(&message), message.later].concat().into();
+                }
                 [Channel::of(row.key()).0, bytes_of(&(0_u64, index))].concat()
             } else {
                 row.key().to_vec()
             };
-            let change = RowChange {
-                table,
-                key,
-                action: RowAction::Put(Bytes::copy_from_slice(row.value())),
-            };
+            let change = RowChange { table, key, action: RowAction::Put(value) };
 
             if bytes >= BATCH_BYTES {
                 store.change_rows(&std::mem::take(&mut batch)).await?;

@@ -1,4 +1,5 @@
-//! The protocol of release 0.1.4, for stores in the format `Embedded`. A release that drops that format deletes this module.
+//! The protocol of release 0.1.4, for stores in the format `Embedded`. A release that drops that format deletes this module,
+//! except for its markers.
 //!
 //! A message waits in a *line* of its sender's [ledger](super::ledger), and its receiver stores a *mark* for each line.
 //!

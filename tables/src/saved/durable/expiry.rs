@@ -1,7 +1,7 @@
 //! The clocks by which request IDs expire, and the task that deletes them.
 //!
 //! Each kind and each singleton has a clock, which is a row. Its hosts advance it by the time for which they have seen it unchanged,
-//! but by at most [`STEP_MAX`]. Invariant: it never runs faster than real time, and it stands still while no host reaches the store.
+//! but by at most [`STEP_MAX`]. Invariant: it never runs faster than real time, and it stands still while no node reaches the store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,14 @@ use starlings_runtime::ordered::OrdMap;
 use tokio::time::sleep;
 
 use super::row_store::PAGE_LEN;
-use super::stored::{EXPIRIES, META, REQUESTS, beginning_with, clock_name, millis, put, take};
+use super::stored::{
+    EXPIRIES, META, REQUESTS, beginning_with, clock_name, delete, millis, put, take,
+};
 use super::sweep::SWEEP_INTERVAL;
 use crate::error::TableError;
-use crate::proto::keys::{bytes_of, key_of};
+use crate::proto::keys::{TableKey, bytes_of, key_of};
 use crate::service::Tables;
-use crate::store::{RowAction, RowChange, RowRange, StateKey, StoredRow};
+use crate::store::{RowRange, StateKey, StoredRow};
 use crate::suspension::suspended;
 
 /// The name and the time follow this in the key, so that taking the row is a compare-and-swap. Of several rows, the last counts.
@@ -24,6 +26,10 @@ const CLOCK: &str = "clock";
 
 /// The most that an outage counts for.
 const STEP_MAX: Duration = SWEEP_INTERVAL.saturating_add(Duration::from_secs(1));
+
+/// After how many sweeps any node advances a clock that no host does. That clock has a tenth of its speed, because its hosts may be
+/// down instead of gone.
+const ABANDONED_SWEEPS: u32 = 12;
 
 pub(super) struct StoreClock {
     name: String,
@@ -132,6 +138,29 @@ impl StoreClock {
     }
 }
 
+pub(super) async fn drive_abandoned_clocks(tables: &Tables) {
+    let mut clocks = OrdMap::<String, StoreClock>::new();
+    loop {
+        sleep(ABANDONED_SWEEPS * SWEEP_INTERVAL).await;
+        let mut earlier = std::mem::take(&mut clocks);
+        let mut rest = beginning_with(Vec::new());
+        while tables.has_rows()
+            && let Some(key) = tables.first_key(EXPIRIES, &rest).await
+            && let Some(name) = <String as TableKey>::take(&mut &*key)
+        {
+            rest.from = beginning_with(bytes_of(&name)).to;
+            if let Some(clock) = earlier.remove(&name) {
+                if let Ok(Some(time_ms)) = clock.advance(tables).await {
+                    let _ = delete_expired(tables.clone(), clock.before(time_ms)).await;
+                }
+                clocks.insert(name, clock);
+            } else if let Ok((reading, _)) = read(tables, &name).await {
+                clocks.insert(name.clone(), StoreClock { name, reading: Mutex::new(reading) });
+            }
+        }
+    }
+}
+
 async fn read(tables: &Tables, name: &str) -> Result<(Reading, Vec<StoredRow>), TableError> {
     let asked_at = now(tables);
     let rows =
@@ -148,7 +177,7 @@ async fn delete_expired(tables: Tables, expired: RowRange) -> Result<(), TableEr
         let mut changes = Vec::new();
         for row in page.rows {
             let key = row.key.get(expired.to.len()..).unwrap_or_default().to_vec();
-            changes.push(RowChange { table: REQUESTS, key, action: RowAction::Delete });
+            changes.push(delete(REQUESTS, key));
             changes.push(take(EXPIRIES, row.key));
         }
 

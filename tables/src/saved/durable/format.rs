@@ -47,14 +47,18 @@ impl Tables {
     /// the rest of its records in the background. Nodes of 0.1.4 that return cannot use the store.
     ///
     /// # Errors
-    /// `Failed` if a connected node runs 0.1.4, does not answer, or hosts durable actors while this node has tables of its own.
+    /// `Failed` if a connected node runs 0.1.4, or does not answer.
     /// After `Store`, the store may have been switched, so call this again.
     /// A [`Store`](crate::store::Store) that has no rows always fails in that way.
     #[doc(alias("migrate", "upgrade"))]
     pub async fn switch_durable_format(&self) -> Result<u64, DurableError> {
         if self.durable_format().await? != DurableFormat::Rows {
             for (peer, release) in releases_of_peers(self.node()).await {
-                let Some(why) = self.obstacle_to_rows(release) else { continue };
+                let why = match release {
+                    Release::WithRows => continue,
+                    Release::Earlier => "runs Starlings 0.1.4: upgrade or stop that node",
+                    Release::Unknown => "has not answered: try again",
+                };
                 return Err(DurableError::Failed(format!(
                     "the store was not switched, because {peer} {why}"
                 )));
@@ -86,9 +90,7 @@ impl Tables {
             if self.read_format().await? == DurableFormat::Undecided {
                 let peers = releases_of_peers(self.node()).await;
                 // A peer that does not answer counts as one that is not connected.
-                let is_mixed = peers.values().any(|release| {
-                    *release != Release::Unknown && self.obstacle_to_rows(*release).is_some()
-                });
+                let is_mixed = peers.values().any(|release| *release == Release::Earlier);
                 self.raise_format(if is_mixed {
                     DurableFormat::Embedded
                 } else {
@@ -101,7 +103,7 @@ impl Tables {
         let has_rows = known.has_rows.load(SeqCst);
         if !has_rows && !known.has_advised.swap(true, SeqCst) {
             tracing::warn!(node = %self.node().name(),
-                "the store keeps durable messages and request IDs in the format of 0.1.4, which has low limits: once all nodes share a store that supports rows, and you will not roll back to that release, run `durable switch` in the shell, or call `switch_durable_format`");
+                "the store keeps durable messages and request IDs in the format of 0.1.4, which has low limits: if the store supports rows, and you will not roll back to that release, run `durable switch` in the shell, or call `switch_durable_format`");
         }
         Ok(has_rows)
     }
@@ -137,18 +139,6 @@ impl Tables {
             self.change_rows(&[put(META, key.to_vec(), &())]).await?;
         }
         self.read_format().await.map(drop)
-    }
-
-    /// Returns why a peer keeps this store from using rows. A row does not reach a receiver that has another store.
-    fn obstacle_to_rows(&self, peer: Release) -> Option<&'static str> {
-        let is_private = self.database().is_none() && self.are_private_in_a_cluster();
-        match peer {
-            Release::WithRows { is_host } => (is_host && is_private).then_some(
-                "hosts durable actors in another store: give all hosts a list of voters or a database",
-            ),
-            Release::Earlier => Some("runs Starlings 0.1.4: upgrade or stop that node"),
-            Release::Unknown => Some("has not answered: try again"),
-        }
     }
 
     fn known_format(&self) -> Arc<Known> {

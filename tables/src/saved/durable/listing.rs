@@ -60,7 +60,7 @@ impl Undelivered {
     /// Deletes the message, without undoing the sender's changes. Returns `false` if it is gone already.
     ///
     /// After `true`, the message never takes effect: a receiver that is just handling it fails to commit, and restarts. In the
-    /// format `Embedded`, an attempt that has timed out or is under way may still succeed.
+    /// format `Embedded`, or if the receiver has another store, an attempt that has timed out or is under way may still succeed.
     ///
     /// # Errors
     /// Those of [`retry`](Self::retry). The message may then have been discarded.

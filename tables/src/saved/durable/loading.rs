@@ -12,10 +12,10 @@ use super::book::{Book, InRows, Resume};
 use super::conversion::OldRecord;
 use super::expiry::StoreClock;
 use super::record::split;
+use super::upkeep::Upkeep;
 use super::waking::Receiver;
 use super::wire::{Request, encode};
 use crate::error::TableError;
-use crate::saved::custody::DurableHost;
 use crate::saved::fields::Loaded;
 use crate::saved::instance::Instance;
 use crate::saved::write_queue::WritePermit;
@@ -27,6 +27,7 @@ pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason>
     instance.note_loaded_type::<A>();
     let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
     let node = instance.tables.node();
+    Upkeep::join(node, A::RECEIVERS);
 
     let decode = |bytes: &[u8],
                   form: Form|
@@ -76,7 +77,6 @@ impl Instance {
         retention: Duration,
     ) -> Result<(), TableError> {
         let node = self.tables.node();
-        node.extension(|| DurableHost);
         if self.tables.must_use_rows().await? {
             if let Some(old) = old {
                 self.convert(old, retention).await?;

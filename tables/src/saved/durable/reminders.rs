@@ -1,4 +1,4 @@
-//! The actor's side of a reminder: the commit of its handler also ends its job.
+//! The actor's side of a reminder: the commit of its handler also ends its job, or else stores a [memo](super::memos).
 //!
 //! A handler cannot wait for a read, so the [worker](super::reminding) reads the job. It first leaves a [`Ticket`] with the instance.
 //! The answer passes the output gate, so the read sees every earlier commit, and any later change of the reminder revokes the ticket.
@@ -13,12 +13,12 @@ use starlings_runtime::Cx;
 use tokio::sync::oneshot;
 
 use super::Durable;
-use super::book::{Book, Receipt, Staged};
-use super::serving::apply;
+use super::book::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
+use super::stored::change_bytes;
 use super::turn::{add_change, instance_of};
-use super::wire::{Message, Occurrence, ReminderId, Response, Ticket};
+use super::wire::{Due, Proof, ReminderId, Response, Ticket};
 use crate::error::TableError;
-use crate::saved::commit::Change;
+use crate::saved::commit::{Apply, Change};
 use crate::saved::instance::Instance;
 use crate::store::StateKey;
 use crate::transaction::Tx;
@@ -30,7 +30,7 @@ thread_local! {
     static MISSED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// The extension of a node that ends the job of a reminder, and adds its [successor](Occurrence::successor).
+/// The extension of a node that ends the job of a reminder, and adds its [successor](super::wire::Occurrence::successor).
 #[derive(Debug)]
 pub struct EndReminder(pub End);
 
@@ -40,7 +40,7 @@ pub struct CancelReminders(pub fn(&mut Tx<'_>, &StateKey) -> Result<(), TableErr
 
 type End = fn(&mut Tx<'_>, &ReminderId, Option<&[u8]>) -> Result<(), TableError>;
 
-/// Returns [`Occurrence::missed`] for the message that this thread is decoding. A `Reminder` cannot carry the number itself, because
+/// Returns [`missed`](super::wire::Occurrence::missed) for the message that this thread is decoding. A `Reminder` cannot carry the number itself, because
 /// its schema is part of its handler's key.
 #[must_use]
 pub fn missed_occurrences() -> u64 {
@@ -61,37 +61,6 @@ pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
     }
 }
 
-/// Runs the handler of a reminder. A handler that has no effect leaves the job alone, because it may only be a query before the
-/// call that counts.
-pub(super) fn remind<A: Durable>(
-    actor: &mut A,
-    cx: &mut Cx<A>,
-    ticket: u64,
-    occurrence: &Occurrence,
-    message: Option<&Message>,
-) -> Result<Response, Response> {
-    let instance = instance_of(cx);
-    let kept = instance.state.lock().book().tickets.iter().find(|kept| kept.id == ticket).cloned();
-    let Ticket { reminder, .. } = kept.ok_or(Response::NoTicket)?;
-    let Some(message) = message else { return Ok(instance.end_reminder(reminder, occurrence)) };
-
-    let commits_before = instance.state.lock().output.persisted();
-    let mut has_succeeded = false;
-    MISSED.set(occurrence.missed);
-    let reply = apply(actor, cx, message, &mut |_, is_err| {
-        has_succeeded = !is_err;
-        if has_succeeded {
-            let ending = instance.take_ending(reminder.clone(), occurrence);
-            instance.state.lock().book().staged.ending = ending;
-        }
-        Receipt::Reply
-    });
-    MISSED.set(0);
-
-    let has_committed = instance.state.lock().output.persisted() > commits_before;
-    reply.map(if has_succeeded && has_committed { Response::Ended } else { Response::Reply })
-}
-
 impl Book {
     fn take_ticket(&mut self, reminder: &ReminderId) -> Option<Ticket> {
         let index = self.tickets.iter().position(|ticket| ticket.reminder == *reminder)?;
@@ -101,10 +70,7 @@ impl Book {
 
 impl Instance {
     pub(super) fn watch(&self, ticket: Ticket) -> Response {
-        if self.tables.node().find_extension::<EndReminder>().is_none() {
-            return Response::Refused("the actor's node must run `Reminders`".to_owned());
-        }
-
+        let can_end = self.tables.node().find_extension::<EndReminder>().is_some();
         let mut state = self.state.lock();
         let book = state.book();
         book.take_ticket(&ticket.reminder);
@@ -112,24 +78,75 @@ impl Instance {
             book.tickets.remove(0);
         }
         book.tickets.push(ticket);
-        Response::Done
+        if can_end { Response::Done } else { Response::CannotEnd }
     }
 
-    fn end_reminder(self: &Arc<Self>, reminder: ReminderId, occurrence: &Occurrence) -> Response {
-        let ending = self.take_ending(reminder, occurrence);
-        let staged = Staged { ending, has_effects: true, ..Staged::default() };
-        match self.commit_turn(None, staged, Receipt::Reply) {
-            Ok(()) => Response::Ended(Bytes::new()),
-            Err(error) => Response::Refused(error.to_string()),
+    /// Runs the turn of a reminder, which must pass on its reply, and whether that is an `Err`, before it commits. A handler that has
+    /// no effect commits no proof, because it may only be a query before the call that counts.
+    pub(super) fn remind(
+        &self,
+        due: &Due,
+        turn: impl FnOnce(&mut dyn FnMut(&Bytes, bool)) -> Result<Bytes, Response>,
+    ) -> Response {
+        let kept =
+            self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
+        let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
+
+        let commits_before = self.state.lock().output.persisted();
+        let mut counts = matches!(due.proof, Proof::Memo(_));
+        if let Proof::End(occurrence) = &due.proof {
+            MISSED.set(occurrence.missed);
+        }
+        let reply = turn(&mut |reply, is_err| {
+            if !is_err {
+                counts = true;
+                let ending = self.prove(reminder.clone(), &due.proof, reply);
+                self.state.lock().book().staged.ending =
+                    ending.map(|apply| Change { apply, caller: oneshot::channel().0 });
+            }
+        });
+        MISSED.set(0);
+
+        let has_committed = self.state.lock().output.persisted() > commits_before;
+        match reply {
+            Ok(reply) if counts && has_committed => Response::Ended(reply),
+            Ok(reply) => Response::Reply(reply),
+            Err(refusal) => refusal,
         }
     }
 
+    pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
+        self.remind(due, |on_reply| {
+            on_reply(&Bytes::new(), false);
+            let staged = std::mem::take(&mut self.state.lock().book().staged);
+            match self.commit_turn(None, Staged { has_effects: true, ..staged }, Receipt::Reply) {
+                Ok(()) => Ok(Bytes::new()),
+                Err(error) => Err(Response::Refused(error.to_string())),
+            }
+        })
+    }
+
     /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
-    fn take_ending(&self, reminder: ReminderId, occurrence: &Occurrence) -> Option<Change> {
-        let end = self.tables.node().find_extension::<EndReminder>()?.0;
+    fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
-        let successor = if is_revoked { None } else { occurrence.successor.clone() };
-        let apply = move |tx: &mut Tx<'_>| end(tx, &reminder, successor.as_deref());
-        Some(Change { apply: Box::new(apply), caller: oneshot::channel().0 })
+        match proof {
+            Proof::End(occurrence) => {
+                let end = self.tables.node().find_extension::<EndReminder>()?.0;
+                let successor = if is_revoked { None } else { occurrence.successor.clone() };
+                Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
+            }
+            Proof::Memo(key) => {
+                let rows = self.memo_rows(key, reply.clone())?;
+                let mut state = self.state.lock();
+                let staged = &mut state.book().staged;
+                let bytes = staged.changes_bytes + rows.iter().map(change_bytes).sum::<usize>();
+                if bytes > CHANGES_BYTES_MAX {
+                    return None;
+                }
+
+                staged.changes_bytes = bytes;
+                Some(Box::new(move |tx| tx.change_rows(&rows)))
+            }
+        }
     }
 }

@@ -21,7 +21,7 @@ use super::row_store::{PAGE_LEN, table_name};
 use super::serving::{apply_call, digest};
 use super::stored::{EXPIRIES, REQUESTS, RequestRow, decode, request_key};
 use super::turn::instance_of;
-use super::wire::{Message, Response, encode};
+use super::wire::{Due, Message, Response, encode};
 use crate::proto::{HEARTBEAT, View};
 use crate::saved::instance::{Instance, State};
 
@@ -40,6 +40,7 @@ pub(super) struct Requests {
 pub(super) struct Call {
     pub(super) request_id: String,
     pub(super) message: Message,
+    pub(super) due: Option<Due>,
     pub(super) reply: Reply<Bytes>,
 }
 
@@ -210,6 +211,6 @@ fn answer<A: Durable>(
     stored: Option<&[u8]>,
 ) {
     let known = instance.recall(&call, stored, A::NAME);
-    let response = known.unwrap_or_else(|| apply_call(actor, cx, &call.request_id, &call.message));
+    let response = known.unwrap_or_else(|| apply_call(actor, cx, &call));
     call.reply.send(encode(&response).into());
 }

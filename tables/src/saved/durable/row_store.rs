@@ -14,7 +14,9 @@ use crate::proto::View;
 use crate::proto::keys::{Span, after};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
-use crate::store::{RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow};
+use crate::store::{
+    DurableFormat, RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow,
+};
 use crate::transaction::Tx;
 
 /// The most rows, and the most ranges, in one read.
@@ -105,6 +107,24 @@ impl Tables {
         key: Vec<u8>,
     ) -> Result<Option<Bytes>, TableError> {
         Ok(self.read_rows(table, &[only(key)], 1).await?.rows.pop().map(|row| row.value))
+    }
+
+    /// The same, for a store of any format.
+    pub(super) async fn find_row_if_switched(
+        &self,
+        table: RowTable,
+        key: Vec<u8>,
+    ) -> Result<Option<Bytes>, TableError> {
+        if self.has_rows() || self.durable_format().await? == DurableFormat::Rows {
+            self.find_row(table, key).await
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// An error counts as an empty range.
+    pub(super) async fn first_key(&self, table: RowTable, range: &RowRange) -> Option<Vec<u8>> {
+        Some(self.read_rows(table, std::slice::from_ref(range), 1).await.ok()?.rows.pop()?.key)
     }
 
     pub(super) async fn measure_rows(

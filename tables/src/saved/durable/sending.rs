@@ -8,10 +8,13 @@ use starlings_runtime::service::{Gate as _, Problem};
 
 use super::book::{CHANGES_BYTES_MAX, InRows, Receipt};
 use super::ledger::{Address, Answer};
-use super::stored::{Channel, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, take};
+use super::stored::{
+    Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
+};
 use super::turn::{Update, call_error};
 use super::waking::wake;
 use super::wire::Message;
+use crate::proto::keys::bytes_of;
 use crate::saved::instance::Instance;
 use crate::saved::rows::row_key;
 use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
@@ -50,6 +53,7 @@ impl Instance {
         sends: Vec<(Address, Message)>,
         receipt: Receipt,
     ) -> Result<(), CallError> {
+        let arguments_bytes: usize = sends.iter().map(|(_, message)| message.arguments.len()).sum();
         let mut rows = Vec::new();
         let mut sent_bytes = OrdMap::<Address, usize>::new();
         for (to, message) in sends {
@@ -70,7 +74,8 @@ impl Instance {
 
         let mut request = None;
         match receipt {
-            Receipt::None | Receipt::Reply | Receipt::Mark(..) => {}
+            Receipt::None | Receipt::Reply => {}
+            Receipt::Mark(line, number) => rows.push(put(MARKS, bytes_of(&line), &number)),
             Receipt::Row(key) => rows.push(take(MESSAGES, key)),
             Receipt::Answer(Answer { request_id, digest, reply, .. }) => {
                 check_size(reply.len(), VALUE_BYTES_MAX)?;
@@ -85,7 +90,8 @@ impl Instance {
             Some((bytes, _)) => bytes.len(),
             None => self.state.lock().book().current().0.len(),
         };
-        check_size(state_bytes + update.changes_bytes, TURN_BYTES_MAX)?;
+        check_size(state_bytes + arguments_bytes, TURN_BYTES_MAX)?;
+        check_turn(state_bytes + update.changes_bytes)?;
 
         let added = self.add_to_commit(|state| {
             state.add_turn(update);
@@ -119,6 +125,15 @@ impl Instance {
             in_rows.backlogs.on_sent(&self.tables, key, bytes);
         }
     }
+}
+
+fn check_turn(bytes: usize) -> Result<(), CallError> {
+    if bytes <= TURN_BYTES_MAX {
+        return Ok(());
+    }
+    Err(CallError::BadMessage(format!(
+        "the handler commits {bytes} bytes, but the limit for one handler is 3 MiB, and each send includes the keys of both actors: spread the sends over several handlers"
+    )))
 }
 
 const fn check_size(bytes: usize, bytes_max: usize) -> Result<(), CallError> {

@@ -3,17 +3,19 @@
 //! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
 
 use bytes::Bytes;
-use starlings_runtime::service::{Form, HoldingEffects, NAMED_FORM, catch_handler, encode_with};
+use starlings_runtime::service::{
+    BoxedReply, Form, HoldingEffects, NAMED_FORM, catch_handler, encode_with,
+};
 use starlings_runtime::{CallError, Cx, Reply};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::book::Receipt;
 use super::ledger::Answer;
-use super::reminders::remind;
 use super::requests::{self, Call};
-use super::turn::{decline_if, end_turn, instance_of};
-use super::wire::{Message, Request, Response, encode};
-use super::{Durable, embedded, receiving};
+use super::stored::{MESSAGES, Origin};
+use super::turn::{decline_if, end_turn, instance_of, method_name};
+use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
+use super::{Durable, embedded, local_calls, marks, receiving};
 
 /// Most stored messages that an actor handles before the next message of its mailbox.
 const RESUME_LEN_MAX: usize = 64;
@@ -28,8 +30,8 @@ pub async fn serve<A: Durable>(
     let instance = instance_of(cx);
     let has_rows = instance.in_rows().is_some();
     let response = match postcard::from_bytes(request) {
-        Ok(Request::Call { request_id, message }) if has_rows => {
-            return requests::on_call(&instance, actor, cx, Call { request_id, message, reply }).await;
+        Ok(Request::Call { request_id, message }) => {
+            return on_call(actor, cx, Call { request_id, message, due: None, reply }).await;
         }
         Ok(Request::Read { channels }) => {
             if has_rows {
@@ -39,28 +41,76 @@ pub async fn serve<A: Durable>(
         }
         Ok(Request::Resume) => resume(actor, cx).await?,
         Ok(Request::Watch(ticket)) => instance.watch(ticket),
-        Ok(Request::Remind { ticket, occurrence, message }) => {
-            remind(actor, cx, ticket, &occurrence, message.as_ref())
-                .unwrap_or_else(|refusal| refusal)
-        }
+        Ok(Request::Remind { due, call }) => match call {
+            ReminderCall::None => instance.end_reminder(&due),
+            ReminderCall::Plain(message) => {
+                apply_due(actor, cx, &due, &message, &|_| Receipt::Reply)
+            }
+            ReminderCall::Idempotent { request_id, message } => {
+                return on_call(actor, cx, Call { request_id, message, due: Some(due), reply })
+                    .await;
+            }
+            ReminderCall::Local => apply_local(actor, cx, &due),
+        },
 
-        Ok(Request::Deliver { .. } | Request::Release { .. } | Request::Repair { .. }) if has_rows => {
-            Response::Refused("the receiver's store keeps durable messages as rows, and the sender must use the same store".to_owned())
+        Ok(Request::Find { key }) => {
+            match Box::pin(instance.tables.find_row_if_switched(MESSAGES, key)).await {
+                Ok(None) => Response::Missing { host: cx.node().instance().clone() },
+                Ok(Some(_)) | Err(_) => Response::Done,
+            }
         }
-        Ok(Request::Call { request_id, message }) => embedded::call(actor, cx, &request_id, &message),
+        Ok(Request::Relay { host, .. }) if host != *cx.node().instance() => Response::NotBegun,
+        Ok(Request::Relay { line, stamp, number, message, .. }) => {
+            deliver(actor, cx, Origin { line, number }, stamp, &[message]).await
+        }
         Ok(Request::Deliver { line, stamp, first, messages }) => {
-            embedded::deliver(actor, cx, (line, stamp), first, &messages).unwrap_or_else(|refusal| refusal)
+            deliver(actor, cx, Origin { line, number: first }, stamp, &messages).await
+        }
+        Ok(Request::Release { line, stamp }) if has_rows => {
+            Box::pin(instance.release_mark(line, stamp)).await.unwrap_or_else(|refusal| refusal)
         }
         Ok(Request::Release { line, stamp }) => {
             embedded::release(&instance, line, stamp, reply);
             return Ok(());
         }
         Ok(Request::Wake { marker }) => embedded::wake(&instance, marker),
-        Ok(Request::Repair { line, number, discards }) => embedded::repair(&instance, line, number, discards),
+        Ok(Request::Repair { line, number, discards }) => {
+            embedded::repair(&instance, line, number, discards)
+        }
         Err(_) => Response::Refused("the request is that of a later release".to_owned()),
     };
     reply.send(encode(&response).into());
     Ok(())
+}
+
+async fn on_call<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    call: Call,
+) -> starlings_runtime::Result<()> {
+    let instance = instance_of(cx);
+    if instance.in_rows().is_some() {
+        return requests::on_call(&instance, actor, cx, call).await;
+    }
+
+    let response = embedded::call(actor, cx, &call);
+    call.reply.send(encode(&response).into());
+    Ok(())
+}
+
+async fn deliver<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    first: Origin,
+    stamp: u64,
+    messages: &[Message],
+) -> Response {
+    let outcome = if instance_of(cx).in_rows().is_some() {
+        Box::pin(marks::deliver(actor, cx, first, stamp, messages)).await
+    } else {
+        embedded::deliver(actor, cx, (first.line, stamp), first.number, messages)
+    };
+    outcome.unwrap_or_else(|refusal| refusal)
 }
 
 /// Handles the queued calls, and the messages that were read.
@@ -84,14 +134,50 @@ async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime:
 pub(super) fn apply_call<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
-    request_id: &str,
-    message: &Message,
+    Call { request_id, message, due, .. }: &Call,
 ) -> Response {
     let digest = digest(message);
-    let mut receipt = |reply, _| {
-        Receipt::Answer(Answer { request_id: request_id.to_owned(), digest, reply, at: 0 })
-    };
-    apply(actor, cx, message, &mut receipt).map_or_else(|refusal| refusal, Response::Reply)
+    let receipt =
+        |reply| Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, at: 0 });
+    if let Some(due) = due {
+        return apply_due(actor, cx, due, message, &receipt);
+    }
+    apply(actor, cx, message, &mut |reply, _| receipt(reply))
+        .map_or_else(|refusal| refusal, Response::Reply)
+}
+
+fn apply_due<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    due: &Due,
+    message: &Message,
+    receipt: &dyn Fn(Bytes) -> Receipt,
+) -> Response {
+    instance_of(cx).remind(due, |on_reply| {
+        apply(actor, cx, message, &mut |reply, is_err| {
+            on_reply(&reply, is_err);
+            receipt(reply)
+        })
+    })
+}
+
+fn apply_local<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) -> Response {
+    instance_of(cx).remind(due, |on_reply| {
+        let lent = local_calls::replace(cx.node(), due.ticket, None);
+        let Some(message) = lent.and_then(|message| message.downcast::<A::Message>().ok()) else {
+            let why =
+                "the call of a reminder must not be `#[local]` if another node can deliver it";
+            return Err(Response::Refused(why.to_owned()));
+        };
+
+        let mut local = None;
+        let outcome = run_turn(actor, cx, *message, &mut local, &mut |reply, is_err| {
+            on_reply(&reply, is_err);
+            Receipt::Reply
+        });
+        local_calls::replace(cx.node(), due.ticket, local);
+        outcome
+    })
 }
 
 /// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
@@ -116,20 +202,33 @@ pub(super) fn apply<A: Durable>(
     Message { method, arguments }: &Message,
     receipt: &mut dyn FnMut(Bytes, bool) -> Receipt,
 ) -> Result<Bytes, Response> {
-    let node = cx.node().clone();
+    let node = cx.node();
     let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
     if !A::METHOD_NAMES.contains(&method.as_str()) {
         return Err(refused(&"the receiver has no such method"));
     }
     let message = node.decode_with(|| A::decode_stored(method, arguments));
     let message = message.map_err(|why| refused(&why))?;
+    run_turn(actor, cx, message, &mut None, receipt)
+}
+
+fn run_turn<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    message: A::Message,
+    local: &mut Option<BoxedReply>,
+    receipt: &mut dyn FnMut(Bytes, bool) -> Receipt,
+) -> Result<Bytes, Response> {
+    let node = cx.node().clone();
+    let method = method_name::<A>(&message);
+    let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
     cx.note_method(&message);
 
     let turn = HoldingEffects::begin();
     let mut is_err = false;
     let reply = catch_handler(&node, A::NAME, || {
         encode_with(|out| {
-            is_err = actor.apply(message, cx, out)?;
+            is_err = actor.apply(message, cx, out, local)?;
             Ok(())
         })
     });

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::service::backoff_delay;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::wire::{LineId, Message, encode};
 use crate::proto::keys::{Span, TableKey, after, bytes_of};
@@ -26,6 +27,9 @@ pub(super) const POSITION_BYTES: usize = 12;
 /// The first and the longest pause after a message has failed.
 pub(super) const RETRY_FIRST: Duration = Duration::from_millis(100);
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(60);
+
+/// The number of a message that has a line of its own.
+pub(super) const ALONE: u64 = u64::MAX;
 
 /// The longest error that is stored with a message.
 pub(super) const ERROR_BYTES_MAX: usize = 200;
@@ -103,6 +107,14 @@ impl MessageRow {
         Some(Self { later: later.to_vec(), ..row })
     }
 
+    /// The line in which the message goes to another store. Unless it was converted, it has one of its own.
+    pub(super) fn place(&self, key: &[u8]) -> Origin {
+        self.origin.unwrap_or_else(|| Origin {
+            line: xxh3_64(&encode(&(key, self.sent_at))),
+            number: ALONE,
+        })
+    }
+
     pub(super) fn append_to(&self, channel: Channel) -> RowChange {
         RowChange {
             table: MESSAGES,
@@ -149,8 +161,7 @@ impl RequestRow {
         expires_at: u64,
     ) -> [RowChange; 2] {
         let key = request_key(actor, request_id);
-        let expiry = [bytes_of(&(clock_name(actor), expires_at)), key.clone()].concat();
-        [put(EXPIRIES, expiry, &()), put(REQUESTS, key, self)]
+        [put(EXPIRIES, expiry_key(actor, expires_at, &key), &()), put(REQUESTS, key, self)]
     }
 }
 
@@ -161,6 +172,11 @@ pub(super) fn clock_name(StateKey { kind, key }: &StateKey) -> String {
 
 pub(super) fn request_key(actor: &StateKey, request_id: &str) -> Vec<u8> {
     bytes_of(&(&*actor.kind, &*actor.key, request_id))
+}
+
+/// `key` is that of a row of [`REQUESTS`].
+pub(super) fn expiry_key(actor: &StateKey, expires_at: u64, key: &[u8]) -> Vec<u8> {
+    [&*bytes_of(&(clock_name(actor), expires_at)), key].concat()
 }
 
 pub(super) fn inbox_of(actor: &StateKey) -> RowRange {
@@ -188,6 +204,10 @@ pub(super) fn put(table: RowTable, key: Vec<u8>, value: &impl Serialize) -> RowC
 
 pub(super) const fn take(table: RowTable, key: Vec<u8>) -> RowChange {
     RowChange { table, key, action: RowAction::Take }
+}
+
+pub(super) const fn delete(table: RowTable, key: Vec<u8>) -> RowChange {
+    RowChange { table, key, action: RowAction::Delete }
 }
 
 pub(super) fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {

@@ -16,12 +16,12 @@ use super::row_store::PAGE_LEN;
 use super::stored::{
     Channel, MESSAGES, beginning_with, by_channel, change_bytes, inbox_of, millis,
 };
+use super::upkeep::Upkeep;
 use super::waking::{Receiver, is_lasting, report_undelivered};
 use super::wire::Request;
 use super::{Durable, embedded};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
-use crate::saved::custody::DurableHost;
 use crate::saved::instance::Instance;
 use crate::service::Tables;
 use crate::store::{RowPage, RowRange, StateKey};
@@ -43,7 +43,7 @@ impl Scan {
     }
 
     /// An error ends the scan. The actors report a store that cannot be read.
-    async fn next_due(&mut self, tables: &Tables) -> Option<Vec<Delivery>> {
+    pub(super) async fn next_due(&mut self, tables: &Tables) -> Option<Vec<Delivery>> {
         let page = self.next(tables).await.ok()??;
         let now = millis(tables.node().platform().wall_clock());
         Some(
@@ -56,6 +56,7 @@ impl Scan {
 
 /// The task of each host of a durable actor type.
 pub async fn host_task<A: Durable>(node: Node, kind: String, holds: HoldsKey) {
+    Upkeep::join(&node, A::RECEIVERS);
     drive_host(node, &kind, &holds, Receiver::of::<A>(), Duration::from_secs(A::IDEMPOTENCY_SECS))
         .await;
 }
@@ -67,7 +68,6 @@ async fn drive_host(
     receiver: Receiver,
     retention: Duration,
 ) {
-    node.extension(|| DurableHost);
     let tables = Tables::of(&node);
     tokio::join!(biased;
         sweep_kind(&tables, kind, holds, receiver),

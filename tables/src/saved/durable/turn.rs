@@ -232,12 +232,16 @@ impl<'a, B: Durable> Sending<'a, B> {
     }
 }
 
+pub(super) fn method_name<A: Durable>(message: &A::Message) -> &'static str {
+    A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default()
+}
+
 /// Encodes a message, and checks that it can be decoded.
 pub(super) fn encode_message<A: Durable>(
     node: &Node,
     message: &A::Message,
 ) -> Result<Message, String> {
-    let method = A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default();
+    let method = method_name::<A>(message);
     let checked =
         |bytes: Vec<u8>| node.decode_with(|| A::decode_stored(method, &bytes)).map(|_| bytes);
     let arguments = encode_with(|out| A::encode_stored(message, out)).and_then(checked);

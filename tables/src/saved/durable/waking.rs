@@ -9,9 +9,12 @@ use starlings_runtime::{BoxFuture, Escaped, Node, RefError, Target, report_error
 use super::Durable;
 use super::inbox::WOKEN_MAX;
 use super::ledger::Address;
+use super::relay::Relay;
 use super::row_store::PAGE_LEN;
 use super::stored::{Channel, actor_text};
 use super::wire::{Request, Response, encode};
+use crate::saved::custody::may_have_other_store;
+use crate::service::Tables;
 use crate::store::StateKey;
 
 type Call = fn(&Node, (Namespace, String), Bytes) -> BoxFuture<'static, Result<Bytes, RefError>>;
@@ -86,7 +89,14 @@ pub(super) fn wake(
     let own = node.clone();
     node.run(async move {
         while let Some(channels) = wake_ups.take_next(&to) {
-            let outcome = receiver.ask(&own, to.parts(), &Request::Read { channels }).await;
+            let outcome =
+                receiver.ask(&own, to.parts(), &Request::Read { channels: channels.clone() }).await;
+            if outcome.is_ok() && may_have_other_store(&own, &to.state_key()).await {
+                let relay = Relay { tables: Tables::of(&own), receiver, to: to.clone() };
+                let unfinished = Box::pin(relay.run(&channels)).await.unwrap_or_default();
+                wake_ups.0.lock().entry(to.clone()).or_default().extend(unfinished);
+            }
+
             if let Some(error) = outcome.err().filter(|error| is_lasting(&own, error)) {
                 // A host's sweep logs the other causes, once for each message.
                 let has_no_host = matches!(error, RefError::Unavailable(_));

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::NodeInstance;
 
 use super::stored::Channel;
 
@@ -31,12 +32,44 @@ pub(super) enum Request {
     Repair { line: LineId, number: u64, discards: bool },
     /// Keep this ticket until a handler changes its reminder.
     Watch(Ticket),
-    /// If the ticket is still kept, apply this message and end the reminder. Without a message, only end it.
-    Remind { ticket: u64, occurrence: Occurrence, message: Option<Message> },
+    /// Apply this call, if the ticket is still kept.
+    Remind { due: Due, call: ReminderCall },
     /// These channels may have messages.
     Read { channels: Vec<Channel> },
     /// Handle what was read. Only the instance itself sends this.
     Resume,
+    /// Answer `Missing` if the receiver's store has no message with this key.
+    Find { key: Vec<u8> },
+    /// Like `Deliver`, but only on the node that has answered `Missing`.
+    Relay { host: NodeInstance, line: LineId, stamp: u64, number: u64, message: Message },
+}
+
+/// The reminder for which a call is made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Due {
+    pub(super) ticket: u64,
+    pub(super) proof: Proof,
+}
+
+/// What the commit of a reminder's handler includes, so that the handler does not run again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Proof {
+    End(Occurrence),
+    /// The [memo](super::memos) with this key.
+    Memo(Vec<u8>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum ReminderCall {
+    /// Only the proof is committed.
+    None,
+    Plain(Message),
+    Idempotent {
+        request_id: String,
+        message: Message,
+    },
+    /// The message is [on the actor's node](super::local_calls).
+    Local,
 }
 
 /// Shows that an instance has not changed a [reminder](super::reminders) since a worker has read its job.
@@ -82,7 +115,7 @@ pub(super) enum Response {
     Refused(String),
     Reply(Bytes),
     RequestIdReused,
-    /// The reply of a handler whose commit has ended the reminder.
+    /// The reply of a handler whose commit has ended the reminder. With `Proof::Memo`, any commit counts.
     Ended(Bytes),
     /// The instance does not have the ticket, and has done nothing.
     NoTicket,
@@ -90,6 +123,11 @@ pub(super) enum Response {
     NotBegun,
     RequestIdsFull,
     BacklogFull,
+    /// The ticket is kept, but the actor's node does not run `Reminders`.
+    CannotEnd,
+    Missing {
+        host: NodeInstance,
+    },
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! Repairs a state that has a field under two names, which serde refuses.
 //!
-//! Such a state comes from a build that knows only the alias: it keeps the renamed field, and writes its own beside it. That build
-//! began with a default instead of the real value, so the value under the name wins, unless it is `None`.
+//! Such a state comes from a build that knows only the alias: it keeps the renamed field, and writes its own beside it. It writes a default
+//! before the kept field, and an update after it, so the later entry wins. A kept `None` never does.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -59,7 +59,7 @@ struct Place {
 impl Search<'_> {
     /// Returns the state without one alias of `name`, which is within the value at `path`.
     fn merge_alias(&self, name: &str, path: Vec<String>, value: Bytes) -> Option<Bytes> {
-        // A field that was renamed twice can be stored under two aliases, of which the kept one is the last.
+        // A field that was renamed twice can be stored under two aliases, of which the last wins.
         let mut places = places(path, value);
         places.sort_by_key(|place| place.map.find(name).is_none());
 
@@ -81,8 +81,7 @@ impl Search<'_> {
                     }
                 }
 
-                let mut map = place.map.without(&alias.name);
-                map.set(name, if field.is_nil() { alias.value.clone() } else { field.value });
+                let map = merged(&place.map, name, alias);
                 // Only a search that has not met the limit is conclusive.
                 return self
                     .probe(place, &map)
@@ -114,8 +113,8 @@ impl Search<'_> {
                     rivals.push(entry);
                 }
             }
-            if let [own, kept] = *rivals {
-                let loser = if kept.is_nil() { kept } else { own };
+            if let [earlier, later] = *rivals {
+                let loser = if later.is_nil() { later } else { earlier };
                 return place.map.without(&loser.name).put_into(&self.state, &place.path);
             }
         }
@@ -128,6 +127,20 @@ impl Search<'_> {
         let error = (self.error_of)(&map.put_into(&self.state, &place.path)?);
         Some(error.map_or(Ok(()), Err))
     }
+}
+
+/// Returns the map with the winner under `name`. It keeps its position, since there may be a further alias.
+fn merged(map: &Container, name: &str, alias: &Entry) -> Container {
+    let mut later = map.entries.iter().skip_while(|entry| entry.name != alias.name);
+    if later.any(|entry| entry.name == name && !entry.is_nil()) {
+        return map.without(&alias.name);
+    }
+
+    let mut map = map.without(name);
+    if let Some(entry) = map.entries.iter_mut().find(|entry| entry.name == alias.name) {
+        name.clone_into(&mut entry.name);
+    }
+    map
 }
 
 /// Lists the maps within a value. Collections look like structs, so the maps that are, or lie in, large containers come last.

@@ -1,8 +1,12 @@
 //! Finds the fields of a stored state that this build does not know, and adds them to the states that it writes.
 //!
 //! An unknown field belongs to its struct. Once a state lacks that struct, or has another variant in its place, the field is gone.
+//!
+//! It may be the new name of a known field. So the fields that this build has changed are stored after the unknown ones, and
+//! [the later of two names wins](super::aliases).
 
 use bytes::Bytes;
+use starlings_runtime::ordered::OrdSet;
 
 use super::aliases::duplicate_in;
 use super::container::{Container, Entry, joined};
@@ -21,6 +25,10 @@ pub(in crate::saved) struct UnknownFields {
     /// While `skip_serializing_if` leaves the struct out, the known fields that are stored with the unknown ones.
     placeholder: Option<Container>,
     fields: Vec<Entry>,
+    /// The known fields that are stored after `fields`.
+    changed: OrdSet<String>,
+    /// The known fields as they were last encoded.
+    previous: Option<Container>,
     nested: Vec<Self>,
 }
 
@@ -94,6 +102,7 @@ impl UnknownFields {
             }
         };
 
+        self.note_changes(&container);
         self.nested.retain_mut(|inner| {
             let own = container.find(&inner.name).map(|entry| &entry.value);
             let outline = outline.within(&inner.name);
@@ -106,7 +115,21 @@ impl UnknownFields {
         });
         self.fields.retain(|field| container.find(&field.name).is_none());
         container.entries.extend(self.fields.iter().cloned());
+        container.entries.sort_by_key(|entry| self.changed.contains(&entry.name));
         (!self.is_empty()).then(|| container.encode())
+    }
+
+    fn note_changes(&mut self, own: &Container) {
+        if self.fields.is_empty() {
+            return self.changed.clear();
+        }
+
+        let Some(previous) = self.previous.replace(own.clone()) else { return };
+        for Entry { name, value } in &own.entries {
+            if previous.find(name).is_none_or(|entry| entry.value != *value) {
+                self.changed.insert(name.clone());
+            }
+        }
     }
 
     const fn is_empty(&self) -> bool {
@@ -154,10 +177,12 @@ impl Search<'_> {
             let Some(name) = name else {
                 if !self.removed.contains(&&*joined(&paths.own, &entry.name).join(".")) {
                     found.fields.push(entry.detached());
+                    found.changed.clear();
                 }
                 continue;
             };
 
+            found.changed.insert(name.clone());
             if let Some(placeholder) = &mut found.placeholder {
                 placeholder.set(&name, entry.detached().value);
             }

@@ -40,3 +40,19 @@ fn a_cleared_record_keeps_its_owner_until_the_exit_removes_it() {
         Ok(())
     });
 }
+
+#[test]
+fn a_crash_after_the_state_was_cleared_leaves_no_record() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        account(&node, "k").deposit(1).await?;
+        account(&node, "k").close().await?;
+        world.crash(&node);
+
+        let node = world.restart(&node).await?;
+        sleep(secs(60)).await;
+        let key = StateKey { kind: "accounts".into(), key: "k".into() };
+        assert_eq!(world.database().load(&key).await?.owner, None);
+        assert_eq!(markers(&node).await?, 0);
+        Ok(())
+    });
+}

@@ -68,20 +68,27 @@ impl StrictMeter {
     }
 
     #[call]
+    #[local]
+    fn raise_locally(&mut self) {
+        self.total += 1;
+    }
+
+    #[call]
     fn raise(&mut self, amount: u64) -> u64 {
         self.total += amount;
         self.total
     }
 }
 
+fn meters() -> Vec<ChildSpec> {
+    vec![
+        Keyed::<Meter>::default().shards(1).into_child("meters"),
+        Keyed::<StrictMeter>::default().shards(1).into_child("strict"),
+    ]
+}
+
 async fn start(world: &World, reminders: Reminders) -> Fallible<Node> {
-    let children = move || {
-        vec![
-            reminders.clone().into_child(),
-            Keyed::<Meter>::default().shards(1).into_child("meters"),
-            Keyed::<StrictMeter>::default().shards(1).into_child("strict"),
-        ]
-    };
+    let children = move || [vec![reminders.clone().into_child()], meters()].concat();
     let [node] = start_with(world, ["a"], Store::File, children).await?;
     Ok(node)
 }
@@ -97,6 +104,11 @@ fn check_total(reminders: &Reminders, expected: u64) {
         let jobs = node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?;
         assert!(jobs.is_empty(), "{jobs:?}");
         assert_eq!(meter.total().await?, expected);
+
+        sleep(secs(6)).await;
+        for table in ["requests", "expiries"].map(ReservedTable::new) {
+            assert!(node.tables().transaction(|tx| table.last(tx, 1)).await?.is_empty());
+        }
         Ok(())
     });
 }
@@ -117,8 +129,9 @@ fn all_concurrent_calls_of_a_delivery_take_effect() {
 }
 
 #[test]
-fn without_strict_a_closure_that_fails_after_a_commit_is_retried() {
+fn without_strict_a_closure_that_fails_after_a_commit_is_retried_without_a_second_effect() {
     let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
+        meter.add(10).await?;
         meter.add(10).await?;
         meter.fail_once(reminder).await
     });
@@ -161,6 +174,60 @@ fn a_periodic_reminder_stays_cancelled_if_a_task_cancels_it_during_a_delivery() 
                 "{delay} ms"
             );
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_local_or_idempotent_call_ends_its_reminder() {
+    for is_local in [true, false] {
+        let reminders = Reminders::new().deliver(move |meter: Ref<StrictMeter>, _| async move {
+            if is_local {
+                meter.raise_locally().await?;
+            } else {
+                let key = format!("{:?}", tokio::time::Instant::now());
+                meter.raise(1).idempotency_key(&key).await.unwrap();
+            }
+            Ok(Err::<(), _>("a later step has failed"))
+        });
+        seeds(1).run(async |world| {
+            let node = start(&world, reminders.clone()).await?;
+            let meter: Ref<StrictMeter> = node.keyed("strict").get("gas");
+            meter.arm().await?;
+            sleep(secs(6)).await;
+            assert_eq!(meter.raise(0).await?, 1);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect() {
+    seeds(1).run(async |world| {
+        let reminders = Reminders::new()
+            .deliver(|meter: Ref<StrictMeter>, _| async move { meter.raise(1).await.map(drop) })
+            .deliver(|meter: Ref<Meter>, _| async move {
+                meter.add(1).await.map(|()| Err::<(), _>("again"))
+            });
+        let node = start(&world, reminders.clone()).await?;
+        node.queue(Reminders::QUEUE).pause().await?;
+        node.keyed::<StrictMeter>("strict").get("gas").arm().await?;
+        node.keyed::<Meter>("meters").get("gas").schedule().await?;
+        node.shutdown().await;
+
+        let child = reminders.into_child();
+        let own = child.clone();
+        let [node] = start_with(&world, ["a"], Store::File, move || vec![own.clone()]).await?;
+        let [host] = start_with(&world, ["b"], Store::File, meters).await?;
+        node.queue(Reminders::QUEUE).resume().await?;
+        sleep(secs(20)).await;
+        let strict = host.keyed::<StrictMeter>("strict").get("gas");
+        assert_eq!(host.keyed::<Meter>("meters").get("gas").total().await?, 1);
+        assert!(strict.raise(0).await? == 0 && problems(&node, "Undelivered") > 0);
+
+        Supervisor::one_for_one().child(child).start(&host).await?;
+        sleep(secs(20)).await;
+        assert_eq!(strict.raise(0).await?, 1);
         Ok(())
     });
 }

@@ -12,6 +12,8 @@ struct Old {
     #[serde(default)]
     amount: u64,
     card: Option<OldCard>,
+    #[serde(default)]
+    changes: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -21,8 +23,13 @@ struct OldCard {}
 impl Old {
     #[call]
     fn set_card(&mut self, has_card: bool) {
-        self.amount += 1;
+        self.changes += 1;
         self.card = has_card.then_some(OldCard {});
+    }
+
+    #[call]
+    fn set_amount(&mut self, amount: u64) {
+        self.amount = amount;
     }
 
     #[cast]
@@ -79,7 +86,8 @@ fn an_older_build_keeps_the_fields_that_it_has_neither_cleared_nor_removed() {
     let expected = [
         ("kept", New { fax: None, ..full }),
         ("emptied", New { fax: None, card: card(None), ..full }),
-        ("closed", New { balance: 1, card: card(None), ..New::default() }),
+        ("updated", New { balance: 8, fax: None, card: None, ..full }),
+        ("closed", New { card: card(None), ..New::default() }),
     ];
     for (store, has_names) in [(Store::File, true), (Store::Database, false)] {
         seeds(1).run(async |world| {
@@ -91,11 +99,14 @@ fn an_older_build_keeps_the_fields_that_it_has_neither_cleared_nor_removed() {
 
             let old = Keyed::<Old>::default().shards(1).into_child("w");
             let wallets = deploy(&world, store, has_names, old.clone()).await?.keyed::<Old>("w");
+            wallets.get("updated").set_amount(8).await?;
             wallets.get("kept").fail()?;
             wallets.get("kept").set_card(true).await?;
             wallets.get("emptied").set_card(false).await?;
             wallets.get("emptied").set_card(true).await?;
             let wallets = deploy(&world, store, true, old).await?.keyed::<Old>("w");
+            wallets.get("updated").set_card(false).await?;
+            wallets.get("kept").set_card(true).await?;
             wallets.get("closed").close().await?;
             wallets.get("closed").set_card(true).await?;
 

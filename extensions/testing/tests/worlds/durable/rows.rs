@@ -135,6 +135,8 @@ fn a_full_inbox_refuses_only_the_calls_that_send_to_it() {
             sent += 1;
         }
         assert!((67..75).contains(&sent) && problems(&node, "BacklogFull") == 1, "{sent}");
+        let error = invoice(&node).mail(late(&node)).await.unwrap_err();
+        assert!(error.is_retry_safe() && error.to_string().contains("full backlog"), "{error}");
         let refused = invoice(&node).mail(late(&node)).idempotency_key("1").await;
         assert!(matches!(refused, Err(DurableError::BacklogFull)), "{refused:?}");
         invoice(&node).mail(treasury(&node)).await?;
@@ -270,6 +272,31 @@ fn one_handler_sends_25_000_small_messages() {
     on_each(&[Store::File], bank, async |_, node| {
         account(&node, "k").tell(late(&node), 0, 25_000).await?;
         assert_eq!(node.tables().waiting_messages(1, |_| true).await?[0].waiting, 25_000);
+        Ok(())
+    });
+}
+
+#[test]
+fn sends_whose_keys_exceed_the_limit_of_a_handler_are_refused_with_that_limit() {
+    on_each(&[Store::Database], bank, async |_, node| {
+        let long = account(&node, "k".repeat(500));
+        let error = long.tell(long.clone(), 0, 3000).await.unwrap_err();
+        assert!(error.to_string().contains("the limit for one handler is 3 MiB"), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_request_ids_of_a_kind_without_hosts_expire_slowly() {
+    on_each(&[Store::Database], children, async |world, node| {
+        invoice(&node).add().idempotency_key("1").await?;
+        node.shutdown().await;
+
+        start_with(world, ["a"], Store::Database, bank).await?;
+        sleep(secs(300)).await;
+        assert_eq!(stored_rows(world, 2).await?.len(), 1);
+        sleep(secs(300)).await;
+        assert_eq!(stored_rows(world, 2).await?, []);
         Ok(())
     });
 }

@@ -107,3 +107,36 @@ fn a_stored_message_whose_call_returns_an_error_stays_stored() {
         Ok(())
     });
 }
+
+#[test]
+#[ignore = "second tier"]
+fn a_request_id_outlasts_half_an_hour_of_retries() {
+    on_each(&[Store::Database], children, async |_, node| {
+        for _ in 0..4 {
+            assert_eq!(
+                node.keyed::<Plan>("plans").get("k").charge().idempotency_key("job").await?,
+                Ok(1)
+            );
+            sleep(secs(600)).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn clearing_within_a_reminder_ends_all_reminders() {
+    let with_reminders = || {
+        let reminders = Reminders::new().deliver(|plan: Ref<Plan>, _| plan.close());
+        [reminders.into_child()].into_iter().chain(children()).collect()
+    };
+    on_each(&[Store::File], with_reminders, async |_, node| {
+        let plans = node.keyed::<Plan>("plans");
+        plans.get("k").subscribe().await?;
+        sleep(secs(5)).await;
+        assert!(plans.saved::<Plan>().get("k").await?.is_none());
+        assert!(
+            node.queue(Reminders::QUEUE).jobs(starlings_jobs::JobFilter::All).await?.is_empty()
+        );
+        Ok(())
+    });
+}

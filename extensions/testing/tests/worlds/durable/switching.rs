@@ -69,24 +69,6 @@ fn a_switch_without_hosts_moves_outboxes_and_repeats_no_applied_message() {
 }
 
 #[test]
-fn new_tables_of_one_node_get_rows_unless_a_peer_hosts_durable_actors_too() {
-    for format in [DurableFormat::Rows, DurableFormat::Embedded] {
-        seeds(1).run(async |world| {
-            let [host, peer] =
-                world.start(["a", "b"], async |builder: NodeBuilder| builder.start().await).await?;
-            Supervisor::one_for_one().child(bank().remove(0)).start(&host).await?;
-            if format == DurableFormat::Embedded {
-                start_late(&peer).await?;
-            }
-
-            account(&peer, "k").deposit(1).timeout(secs(30)).await?;
-            assert_eq!(host.tables().durable_format().await?, format);
-            Ok(())
-        });
-    }
-}
-
-#[test]
 fn a_peer_that_does_not_answer_does_not_fail_the_first_start() {
     seeds(1).run(async |world| {
         let [host, peer] = start_with(&world, ["a", "b"], Store::Database, Vec::new).await?;

@@ -13,9 +13,11 @@ use starlings_runtime::{REF_TIMEOUT_DEFAULT, RefError, report_error};
 use tokio::time::{Instant, timeout};
 
 use crate::saved::durable::ledger::{Address, Line};
+use crate::saved::durable::marks::FLOOR_MIN;
 use crate::saved::durable::stored::{RETRY_FIRST, RETRY_MAX};
 use crate::saved::durable::wire::{LineId, Request, Response};
 use crate::saved::instance::{Instance, State};
+use crate::store::DurableFormat;
 
 impl State {
     fn line(&self, id: LineId) -> Option<&Line> {
@@ -45,6 +47,11 @@ impl Instance {
                     self.store_lazily().await;
                     return;
                 }
+                Ok(Response::Stale { floor }) if !self.may_pass(floor).await => (
+                    "the store may have been switched to rows, so the sender must restart"
+                        .to_owned(),
+                    false,
+                ),
                 Ok(Response::Stale { floor }) => {
                     // The margin grows to about a minute, so that a sender with a slow clock overtakes a floor that keeps rising.
                     let stamp = floor.max(self.wall_clock_ms()).saturating_add(margin);
@@ -62,7 +69,9 @@ impl Instance {
                     | Response::RequestIdReused
                     | Response::NotBegun
                     | Response::Ended(_)
-                    | Response::NoTicket,
+                    | Response::NoTicket
+                    | Response::CannotEnd
+                    | Response::Missing { .. },
                 ) => (
                     "the receiver has too many senders, or its own outbox is full".to_owned(),
                     false,
@@ -91,6 +100,12 @@ impl Instance {
             .await;
             failures += 1;
         }
+    }
+
+    /// A receiver with rows must get lines only from other stores, because those of its own are converted.
+    async fn may_pass(&self, floor: u64) -> bool {
+        floor < FLOOR_MIN
+            || self.tables.durable_format().await.is_ok_and(|format| format != DurableFormat::Rows)
     }
 
     /// Waits until the next request of a line may be sent. Returns `None` if the line or the instance is gone.

@@ -1,7 +1,8 @@
 //! Markers, by which a keyed actor with an outbox is started again although nobody calls it. A singleton has its supervisor for that.
 //!
 //! A marker is a saved state of its own, which an instance writes before or with the first commit that has a line. Invariant:
-//! if a stored ledger has lines, the marker of the instance that wrote it exists.
+//! if a stored ledger has lines, the marker of the instance that wrote it exists. A commit that leaves no state needs a
+//! marker too, because only the exit of an instance removes its record.
 //!
 //! A transient or temporary singleton could finish with messages that nobody delivers, so its supervisor refuses to
 //! start it.
@@ -38,7 +39,7 @@ type Value = (String, AnyPid);
 #[derive(Default, Clone, Copy)]
 pub(in crate::saved::durable) struct Marker {
     pub(super) id: u64,
-    pub(super) is_needed: bool,
+    pub(in crate::saved::durable) is_needed: bool,
     is_written: bool,
 }
 
@@ -112,8 +113,6 @@ pub(super) async fn next_page(
 }
 
 /// The task with which a host starts the senders of its shards that have no instance. It reads at most 20 pages a second.
-///
-/// It continues after the switch, because an instance that was paused may still commit an outbox.
 pub(in crate::saved::durable) async fn wake_senders(
     node: &Node,
     kind: &str,

@@ -7,6 +7,7 @@ use starlings_runtime::{Cx, Reply};
 
 use crate::saved::durable::Durable;
 use crate::saved::durable::book::Receipt;
+use crate::saved::durable::requests::Call;
 use crate::saved::durable::serving::{apply, apply_call, digest};
 use crate::saved::durable::turn::instance_of;
 use crate::saved::durable::wire::{LineId, Message, Response, encode};
@@ -40,13 +41,12 @@ pub(in crate::saved::durable) fn deliver<A: Durable>(
 pub(in crate::saved::durable) fn call<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
-    request_id: &str,
-    message: &Message,
+    call: &Call,
 ) -> Response {
     let instance = instance_of(cx);
-    let (digest, now) = (digest(message), instance.wall_clock_ms());
-    let known = instance.state.lock().book().ledger.recall(request_id, digest, now);
-    known.unwrap_or_else(|| apply_call(actor, cx, request_id, message))
+    let (digest, now) = (digest(&call.message), instance.wall_clock_ms());
+    let known = instance.state.lock().book().ledger.recall(&call.request_id, digest, now);
+    known.unwrap_or_else(|| apply_call(actor, cx, call))
 }
 
 pub(in crate::saved::durable) fn release(
