@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{Location, Locator, Namespace, Need, Vacancy};
+use starlings_runtime::service::{GroupId, Location, Locator, Namespace, Need, Vacancy};
 use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable};
 
 use super::{Groups, Pick};
@@ -30,7 +30,8 @@ impl Groups {
     /// its member's node. The casts in the mailbox of a member that crashes are dropped, and are counted as lost.
     ///
     /// While the group has no member, calls wait until their timeout and then fail with `Unavailable`. Casts wait for 30 s,
-    /// and then become [dead letters](Node::dead_letters). All members must be of type `A`: a message that is picked for
+    /// and then become [dead letters](Node::dead_letters); that time does not run while a supervisor on the sender's node
+    /// is restarting a member. All members must be of type `A`: a message that is picked for
     /// another actor fails with `Mismatch` or `BadMessage`.
     #[doc(alias("pool", "load balancing"))]
     #[must_use]
@@ -92,6 +93,11 @@ impl Locator for GroupLocator {
             return Err(RefError::BadAddress(why));
         };
         Key::check(group).map_err(|error| RefError::BadAddress(error.to_string()))
+    }
+
+    fn group(&self, name: &str) -> Option<GroupId> {
+        let scope = self.groups.0.effects().scope.clone();
+        Some(GroupId { scope, name: self.parse(name)?.group.to_owned() })
     }
 
     fn pick(

@@ -20,7 +20,7 @@
 //! | `fixed` | the router of a `Ref` that was made from a pid |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
-//! | `reservation`, `remote_names` | whether a supervisor is going to start an instance |
+//! | `supervised_groups`, `reservation`, `remote_names` | whether a supervisor is going to start an instance |
 //! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -48,5 +48,6 @@ pub(crate) mod returns;
 pub(crate) mod router;
 mod shutdown;
 mod starts;
+pub(crate) mod supervised_groups;
 pub(crate) mod wait_clock;
 mod wait_list;

@@ -21,7 +21,7 @@
 //! | state handoff | [`Handoff`], [`Encoded`] |
 //! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`], [`after_yield`], [`registry_of`] |
 //! | the side effects of durable actors | [`HoldingEffects`], [`Effects`], [`holds_effects`], [`after_commit`], [`refuse_commit`], [`catch_handler`] |
-//! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`], [`Vacancy`], [`open_calls`] |
+//! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`], [`GroupId`], [`Vacancy`], [`open_calls`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
 //! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`encode_with`], [`decode_kept`], [`ReadBack`], [`StoreError`], `take_named`, [`ArgumentMatch`], [`rename_arguments`] |
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
@@ -231,5 +231,6 @@ pub use crate::routing::locator::{
 };
 pub use crate::routing::open_calls::open_calls;
 pub use crate::routing::relay::{HostRequest, RelayedCall};
+pub use crate::routing::supervised_groups::GroupId;
 pub use crate::stored::parameters::ArgumentMatch;
 pub use crate::stored::{ReadBack, StoreError, encode_named, encode_with};

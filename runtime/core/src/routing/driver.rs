@@ -181,7 +181,7 @@ impl Driver {
 
     /// Whether a supervisor is going to start an instance that can take the casts.
     fn is_supervised(&self) -> bool {
-        self.refusal.is_none() && self.router.context.locator.is_supervised(&self.router.key)
+        self.refusal.is_none() && self.router.is_supervised()
     }
 
     async fn on_refusal(&mut self, error: &RefError) {

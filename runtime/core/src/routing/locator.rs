@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::RefError;
 use super::relay::{HostRequest, RelayedCall};
+use super::supervised_groups::GroupId;
 use crate::pid::AnyPid;
 use crate::proto::backoff::backoff_delay;
 use crate::remote::carrier::BoxFuture;
@@ -55,6 +56,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
 
     /// Finds the instance, and waits for as long as there is none.
     fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>>;
+
+    /// Returns the process group that an address stands for, if any.
+    fn group(&self, key: &str) -> Option<GroupId> {
+        let _ = key;
+        None
+    }
 
     /// Picks the member of a process group for the message with the number `turn`. A full member is a last resort.
     fn pick(&self, key: &str, turn: usize, vacancy: &dyn Fn(&AnyPid) -> Vacancy) -> Option<AnyPid> {

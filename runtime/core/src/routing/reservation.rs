@@ -11,6 +11,7 @@ use super::locator::{Locator, Namespace};
 use super::reference::Target;
 use super::remote_names::{NameChange, RemoteReservation, ReservedNames, announce_removal};
 use super::router::Router;
+use super::supervised_groups::GroupId;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::node::registry::Candidacy;
@@ -29,6 +30,7 @@ pub(crate) enum ChildAddress {
     },
     ClusterName(String),
     Ref(Arc<ChildInstance>),
+    Group(GroupId),
 }
 
 /// What a [`ChildAddress`] has in common with the `Ref`s that lead to it.
@@ -57,6 +59,11 @@ impl ChildAddress {
             Self::ClusterName(name) => {
                 AddressId { space: Space::Cluster(singletons()), name: name.clone() }
             }
+            // No `Ref` has this space, because a group does not identify one child.
+            Self::Group(GroupId { scope, name }) => AddressId {
+                space: Space::Groups(Namespace::Scope(scope.clone())),
+                name: name.clone(),
+            },
             Self::Ref(child) => {
                 AddressId { space: Space::Private(own, child.number), name: String::new() }
             }
@@ -93,6 +100,7 @@ impl ChildAddress {
             }
             Self::RemoteName { .. } | Self::ClusterName(_) => Vec::new(),
             Self::Ref(child) => Vec::from_iter(child.router()),
+            Self::Group(group) => group.driven_routers(node),
         }
     }
 }
@@ -148,6 +156,7 @@ impl Reservation {
                 }
             }
             ChildAddress::Ref(child) => child.reserve(),
+            ChildAddress::Group(group) => group.reserve(node),
         }
         self.address.wake_routers(&self.node);
     }
@@ -170,6 +179,7 @@ impl Reservation {
             }
             ChildAddress::ClusterName(_) => self.membership = None,
             ChildAddress::Ref(child) => child.release(),
+            ChildAddress::Group(group) => group.release(&self.node),
         }
         self.address.wake_routers(&self.node);
     }
@@ -181,6 +191,8 @@ impl Reservation {
         match &self.address {
             ChildAddress::ClusterName(name) => self.node.announce_removal(name),
             ChildAddress::RemoteName { host, name } => announce_removal(&self.node, host, name),
+            // Another member may join, so the casts get the usual time.
+            ChildAddress::Group(_) => {}
             ChildAddress::LocalName(_) | ChildAddress::Ref(_) => {
                 self.address.drop_unsupervised_casts(&self.node);
             }

@@ -92,8 +92,7 @@ impl Node {
     /// Whether a router holds casts for an address that has an instance, or is going to have one.
     pub(crate) fn has_queued_casts(&self) -> bool {
         self.any_router(&|router| {
-            router.deliverable() > 0
-                || (router.queued() > 0 && router.context.locator.is_supervised(&router.key))
+            router.deliverable() > 0 || (router.queued() > 0 && router.is_supervised())
         })
     }
 

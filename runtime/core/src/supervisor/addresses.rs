@@ -10,8 +10,10 @@ use crate::life::core::Core;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::proto::supervision::ChildKey;
+use crate::routing::locator::Namespace;
 use crate::routing::reference::Target;
 use crate::routing::reservation::{AddressId, ChildAddress};
+use crate::routing::supervised_groups::GroupId;
 
 /// The addresses of a supervisor's children. Several children may claim the same name.
 #[derive(Debug, Default)]
@@ -55,7 +57,11 @@ impl ChildSpec {
         let local = self.names.local.clone().map(ChildAddress::LocalName);
         let cluster = self.name_in_cluster().map(|name| ChildAddress::ClusterName(name.to_owned()));
         let refs = self.refs.iter().cloned().map(ChildAddress::Ref);
-        local.into_iter().chain(cluster).chain(refs)
+        let groups = self.names.groups.iter().map(|(scope, name)| {
+            let scope = scope.as_deref().unwrap_or(Namespace::DEFAULT_SCOPE).to_owned();
+            ChildAddress::Group(GroupId { scope, name: name.clone() })
+        });
+        local.into_iter().chain(cluster).chain(refs).chain(groups)
     }
 }
 

@@ -175,7 +175,9 @@ impl Supervisor {
                         && !node.is_leaving()
                         && !watched.any(|watched| watched.name == *name)
                 }
-                ChildAddress::RemoteName { .. } | ChildAddress::Ref(_) => true,
+                ChildAddress::RemoteName { .. } | ChildAddress::Ref(_) | ChildAddress::Group(_) => {
+                    true
+                }
             };
             if is_wanted && !runs_elsewhere && is_needed {
                 reservation.hold(self.reports.supervisor());

@@ -160,10 +160,7 @@ impl Case {
         let is_awaited = self.drains()
             && !matches!(self.stop, Stop::Actor | Stop::NodeWithoutDrain)
             && !self.has_successors();
-        stage == LAST_STAGE
-            && self.load == Load::Restart
-            && !matches!(self.address, Address::Pid | Address::RefToPid | Address::Group)
-            && is_awaited
+        stage == LAST_STAGE && self.load == Load::Restart && !self.address.is_fixed() && is_awaited
     }
 
     pub(super) fn hangs(self, stage: usize) -> bool {
