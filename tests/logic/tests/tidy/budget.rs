@@ -23,6 +23,7 @@ const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("docs/durable-actors.md", 950),
     ("docs/features.md", 400),
     ("docs/guarantees.md", 2050),
+    ("docs/interfaces.md", 300),
     ("docs/introduction.md", 150),
     ("docs/jobs.md", 1400),
     ("docs/keyed-actors.md", 850),
