@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use crate::actor::context::Cx;
 use crate::actor::info::Info;
 use crate::error::CallError;
+use crate::interface::table::Implementation;
 use crate::message::erased::RemoteMethods;
 use crate::message::mailbox::{self, Overflow};
 use crate::message::reply::{AnyReply, Encode, ReplyTo};
@@ -118,7 +119,15 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const METHOD_NAMES: &'static [&'static str] = &["handle"];
 
-    /// Returns the index of a message's method in `METHOD_NAMES`.
+    /// The interfaces that the actor implements.
+    #[doc(hidden)]
+    const INTERFACES: &'static [Implementation] = &[];
+
+    /// Set for the proxy of an interface. It returns the Rust name of that interface.
+    #[doc(hidden)]
+    const PROXY_FOR: Option<fn() -> &'static str> = None;
+
+    /// Returns the index of a message's method in `METHOD_NAMES`. The methods of `INTERFACES` are numbered after those.
     #[doc(hidden)]
     #[must_use]
     fn method_index(message: &Self::Message) -> usize {

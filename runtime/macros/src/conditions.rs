@@ -6,20 +6,28 @@
 //! Copying each condition instead would affect every generated item, and the numbering of the methods.
 
 use proc_macro2::{TokenStream, TokenTree};
-use quote::quote;
-use syn::{Attribute, FnArg, ImplItem, ItemImpl, Meta, Path, parse_quote};
+use quote::{ToTokens, quote};
+use syn::{Attribute, FnArg, ImplItem, ItemImpl, ItemTrait, Meta, Path, Signature, TraitItem, parse_quote};
+
+/// An impl block or a trait.
+pub(crate) trait Block: Clone + ToTokens {
+    /// Calls `keep` with the attributes of each method and parameter, and removes those for which it returns `false`.
+    fn retain_parts(&mut self, keep: Keep<'_>);
+}
+
+type Keep<'a> = &'a mut dyn FnMut(&mut Vec<Attribute>) -> bool;
 
 /// Returns the two copies of the block, unless it has no condition.
-pub(crate) fn split(rt: &Path, options: &TokenStream, block: &ItemImpl) -> Option<TokenStream> {
+pub(crate) fn split(rt: &Path, options: &TokenStream, block: &impl Block) -> Option<TokenStream> {
     let mut first = None;
-    retain_parts(&mut block.clone(), |attrs| {
+    block.clone().retain_parts(&mut |attrs| {
         first = first.take().or_else(|| attrs.iter().find_map(Conditional::of));
         true
     });
     let condition = first?.condition;
     let [with, without] = [true, false].map(|holds| {
         let mut block = block.clone();
-        retain_parts(&mut block, |attrs| evaluate(attrs, &condition, holds));
+        block.retain_parts(&mut |attrs| evaluate(attrs, &condition, holds));
         block
     });
     Some(quote! {
@@ -28,18 +36,33 @@ pub(crate) fn split(rt: &Path, options: &TokenStream, block: &ItemImpl) -> Optio
     })
 }
 
-/// Calls `keep` with the attributes of each method and parameter, and removes those for which it returns `false`.
-fn retain_parts(block: &mut ItemImpl, mut keep: impl FnMut(&mut Vec<Attribute>) -> bool) {
-    block.items.retain_mut(|item| {
-        let ImplItem::Fn(method) = item else { return true };
-        let inputs = std::mem::take(&mut method.sig.inputs).into_iter();
-        let kept = inputs.filter_map(|mut input| match &mut input {
-            FnArg::Typed(typed) => keep(&mut typed.attrs).then_some(input),
-            FnArg::Receiver(_) => Some(input),
+impl Block for ItemImpl {
+    fn retain_parts(&mut self, keep: Keep<'_>) {
+        self.items.retain_mut(|item| {
+            let ImplItem::Fn(method) = item else { return true };
+            retain_parameters(&mut method.sig, keep);
+            keep(&mut method.attrs)
         });
-        method.sig.inputs = kept.collect();
-        keep(&mut method.attrs)
+    }
+}
+
+impl Block for ItemTrait {
+    fn retain_parts(&mut self, keep: Keep<'_>) {
+        self.items.retain_mut(|item| {
+            let TraitItem::Fn(method) = item else { return true };
+            retain_parameters(&mut method.sig, keep);
+            keep(&mut method.attrs)
+        });
+    }
+}
+
+fn retain_parameters(signature: &mut Signature, keep: Keep<'_>) {
+    let inputs = std::mem::take(&mut signature.inputs).into_iter();
+    let kept = inputs.filter_map(|mut input| match &mut input {
+        FnArg::Typed(typed) => keep(&mut typed.attrs).then_some(input),
+        FnArg::Receiver(_) => Some(input),
     });
+    signature.inputs = kept.collect();
 }
 
 /// Replaces the attributes that have this condition. Returns whether their item exists.

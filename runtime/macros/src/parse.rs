@@ -4,6 +4,7 @@ mod concrete;
 mod durable;
 mod evolve;
 mod generics;
+mod interface;
 mod mark;
 mod mistakes;
 mod options;
@@ -11,6 +12,7 @@ mod options;
 use concrete::concrete;
 pub(crate) use evolve::Evolves;
 use evolve::{Evolve, check_evolve, evolves, take_evolve};
+pub(crate) use interface::{Handler, Implementation, Interface, implementation, interface, is_trait, proxy_ident};
 pub(crate) use mark::take_local;
 use mark::{Mark, MarkOptions, take_mark};
 pub(crate) use options::{Options, wire_name};
@@ -18,7 +20,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::ToTokens as _;
 use syn::spanned::Spanned;
 use syn::{
-    Attribute, Error, FnArg, GenericArgument, Ident, ImplItem, ImplItemFn, ItemImpl, Pat,
+    Attribute, Error, FnArg, GenericArgument, Ident, ImplItem, ImplItemFn, ItemImpl, Pat, Path,
     PathArguments, Result, ReturnType, Type, parse_quote, parse2,
 };
 
@@ -37,6 +39,8 @@ pub(crate) struct Actor {
     pub(crate) infos: Vec<Function>,
     pub(crate) terminate: Option<Function>,
     pub(crate) unmarked: Vec<Unmarked>,
+    /// The trait with its generic arguments, if this is the proxy of an interface.
+    pub(crate) proxy_for: Option<Path>,
 }
 
 /// A method that is not a handler.
@@ -99,18 +103,12 @@ pub(crate) enum Kind {
     Call(Type),
 }
 
-pub(crate) fn block(options: &TokenStream, item: TokenStream) -> Result<(Options, ItemImpl)> {
-    let options = parse2(options.clone())?;
-    let block: ItemImpl = parse2(item).map_err(|error| {
+pub(crate) fn block(item: TokenStream) -> Result<ItemImpl> {
+    parse2(item).map_err(|error| {
         let help = "#[actor] must be placed on the inherent impl block of the actor: #[actor] \
                     impl Counter { … }";
         Error::new(error.span(), help)
-    })?;
-    if let Some((path, _)) = &block.trait_ {
-        let help = "#[actor] must be placed on an inherent impl block, not on a trait impl";
-        return Err(Error::new(path.span(), help));
-    }
-    Ok((options, block))
+    })
 }
 
 pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
@@ -157,7 +155,7 @@ pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
         return Err(Error::new(ident.span(), help));
     };
     methods.sort_by_key(|method| method.is_local);
-    let mut actor = Actor { options, block, ty, ident, init, methods, infos, terminate, unmarked };
+    let mut actor = Actor { options, block, ty, ident, init, methods, infos, terminate, unmarked, proxy_for: None };
     durable::check(&actor)?;
     generics::add_bounds(&mut actor, must_be_sync)?;
     if actor.options.name.is_some() {

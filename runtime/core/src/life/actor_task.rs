@@ -12,6 +12,7 @@ use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
 use crate::lazy::Outlined;
+use crate::interface::table::methods_len;
 use crate::life::backlog::{self, Inherit, SessionLost};
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::draining::{CheckDrained, DrainMarker};
@@ -475,7 +476,8 @@ fn next<A: Actor>(
 #[inline]
 fn begin<A: Actor>(cell: &ActorCell<A>, next: Next<A::Message>) -> Next<A::Message> {
     if let Next::Item(item) = &next {
-        cell.activity.begin(item.message().map_or(A::METHOD_NAMES.len(), A::method_index));
+        let events = const { methods_len(A::METHOD_NAMES, A::INTERFACES) };
+        cell.activity.begin(item.message().map_or(events, A::method_index));
     }
     next
 }
@@ -513,7 +515,7 @@ fn next_slow_path<A: Actor>(
         && let Some(message) = item.message_mut()
         && let Some(gate) = cx.any_gate()
     {
-        let method = A::METHOD_NAMES.get(A::method_index(message)).copied();
+        let method = cell.any().actor_type().method_name(A::method_index(message));
         let reply = A::reply_of(message);
         gate.note_message(method.filter(|_| reply.is_none()));
         if let Some(reply) = reply {

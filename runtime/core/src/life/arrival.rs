@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crate::actor::Actor;
 use crate::error::CallError;
+use crate::interface::table::Found;
 use crate::life::cell::{ActorCell, ActorRecord};
-use crate::message::erased::{self, ActorType, AnyMessage};
+use crate::message::erased::{self, ActorType, AnyMessage, DECODERS_PER_METHOD};
 use crate::message::mailbox::{Arrival, Arrived, Item, Overflow, Verdict};
 use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
@@ -16,6 +17,9 @@ use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{Check, Encoding, MethodKey};
 use crate::routing::dead_letters::DeadLetterReason;
+
+/// Ends the text of the error for a message whose key the actor lacks.
+pub(crate) const NO_SUCH_METHOD: &str = "has no method with this name and signature on the receiving node";
 
 /// An encoded message: its method and its arguments.
 #[derive(Clone, Copy)]
@@ -211,16 +215,14 @@ fn decode(
     back: Option<RemoteReply>,
     keep: Decode<'_>,
 ) -> Result<(), CallError> {
-    let Some(remote) = (actor.remote)() else { return Err(CallError::NoProc) };
-    let Some(Resolved { mut index, encoding, arguments }) = remote.resolve(cast) else {
-        return Err(CallError::BadMessage(format!(
-            "{} has no method with this name and signature on the receiving node",
-            remote.type_name
-        )));
+    let Some(Found { among, first, resolved }) = actor.resolve(cast) else {
+        return Err(CallError::BadMessage(format!("{} {NO_SUCH_METHOD}", (actor.name)())));
     };
 
+    let Resolved { mut index, encoding, arguments } = resolved;
+    index += first * DECODERS_PER_METHOD;
     if encoding == Encoding::Positional {
-        index += (remote.methods)().len();
+        index += (among.methods)().len();
     }
     if encoding != Encoding::Declared
         && let Some(back) = &back

@@ -12,6 +12,7 @@ use crate::life::cell::ActorCell;
 use crate::life::ending::ExitReporter;
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn_reply::{Answer, SpawnReply};
+use crate::message::erased::ActorType;
 use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::node::Node;
@@ -56,7 +57,7 @@ impl<A: Actor> Wire<A> {
         (self.remote.methods)()
             .get((self.method)(message))
             .map(|method| method.name)
-            .or_else(|| A::METHOD_NAMES.get(A::method_index(message)).copied())
+            .or_else(|| ActorType::of::<A>().method_name(A::method_index(message)))
     }
 }
 

@@ -32,6 +32,7 @@ use tracking::{CalledMethod, Failure, Recorded, Tracking};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
+use crate::interface::adapter::{Adapter, PushedCall};
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
 use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::erased::{AnyMessage, Typed};
@@ -311,6 +312,29 @@ impl<R: Send + 'static> PendingCall<R> {
         send_local(cell, message, answer, caller, deadline, tracking)
     }
 
+    /// Like [`PendingCall::local`], for a message of one of the actor's interfaces.
+    pub(crate) fn adapted(
+        callee: Arc<dyn ActorRecord>,
+        adapter: &dyn Adapter,
+        message: &mut dyn Any,
+        answer: oneshot::Receiver<Answer<R>>,
+        timeout: Duration,
+    ) -> Self {
+        let deadline = Deadline::from_first_poll(timeout);
+        let PushedCall { outcome, tracking } = adapter.push_call(message, Arc::clone(&callee), &|reply| {
+            if let Some(reply) = (reply as &mut dyn Any).downcast_mut::<Reply<R>>() {
+                reply.attach_caller().set_deadline(deadline.earliest());
+            }
+        });
+
+        let state = match outcome {
+            Ok(None) => Pending::Local { answer, callee },
+            Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(Box::new(answer)), callee },
+            Err(error) => return Self::unsent(callee.core().pid(), error, deadline, tracking),
+        };
+        Self { state, deadline, detach: None, tracking }
+    }
+
     /// Like [`PendingCall::local`], but ignores the capacity of the mailbox. Waiting for room would not do, because
     /// senders on other nodes can keep a mailbox above its capacity.
     pub(crate) fn local_exempt(
@@ -320,7 +344,10 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Self {
         let tracking = Tracking::new(message.called(), Recorded::WaitOnly);
-        cell.push_exempt_call(message);
+        match cell.actor_type().adapter_for(message.actor_type()) {
+            Some(adapter) => cell.push_exempt_call(&mut *adapter.wrap(message)),
+            None => cell.push_exempt_call(message),
+        }
         let state = Pending::Local { answer, callee: cell };
         Self { state, deadline: Deadline::from_first_poll(timeout), detach: None, tracking }
     }

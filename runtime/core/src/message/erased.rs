@@ -7,6 +7,7 @@ use std::any::{Any, TypeId};
 
 use crate::actor::{Actor, Method};
 use crate::error::{CallError, CastError};
+use crate::interface::table::Implementation;
 use crate::life::cell::{ActorCell, ActorRecord, type_name};
 use crate::message::call::tracking::CalledMethod;
 use crate::message::mailbox::{AnyQueue, Item, Overflow, Refused};
@@ -27,6 +28,8 @@ pub(crate) struct ActorType {
     /// See [`type_name`].
     pub(crate) name: fn() -> &'static str,
     pub(crate) method_names: &'static [&'static str],
+    pub(crate) interfaces: &'static [Implementation],
+    pub(crate) proxy_for: Option<fn() -> &'static str>,
     pub(crate) timings: fn(&Node) -> TypeTimings,
     pub(crate) overflow: Overflow,
     pub(crate) on_service_thread: bool,
@@ -50,6 +53,12 @@ pub(crate) struct RemoteMethods {
     pub(crate) checks: fn() -> Option<&'static Checks>,
 }
 
+/// One of the [`RemoteMethods`], or a `#[local]` method if the index is beyond them.
+pub(crate) struct RemoteMethod {
+    pub(crate) among: RemoteMethods,
+    pub(crate) index: usize,
+}
+
 impl ActorType {
     pub(crate) const fn of<A: Actor>() -> &'static Self {
         &const {
@@ -57,7 +66,9 @@ impl ActorType {
                 id: TypeId::of::<A>(),
                 name: type_name::<A>,
                 method_names: A::METHOD_NAMES,
-                timings: Node::timings_of::<A>,
+interfaces: A::INTERFACES,
+proxy_for: A::PROXY_FOR,
+ timings: Node::timings_of::<A>,
                 overflow: A::OVERFLOW,
                 on_service_thread: A::ON_SERVICE_THREAD,
                 is_built_in: A::IS_BUILT_IN,
@@ -94,16 +105,45 @@ impl RemoteMethods {
     }
 }
 
-/// Decodes a message of an actor that other nodes can reach.
+/// How many ways there are to decode a method: as declared, and positionally.
+pub(crate) const DECODERS_PER_METHOD: usize = 2;
+
+/// Decodes a message of an actor that other nodes can reach. `method` is an index for [`Remote::decode`](crate::Remote::decode).
+/// For an interface, the decoders of all methods before its first are added to that.
 #[inline]
 pub(crate) fn decode<A: Actor>(
     method: usize,
     payload: &[u8],
     reply: ReplyTo,
 ) -> Result<A::Message, postcard::Error> {
+    if const { !A::INTERFACES.is_empty() }
+        && let Some(listed) = ActorType::of::<A>().interface_with(method / DECODERS_PER_METHOD)
+    {
+        let mut wrapped = Typed::<A>(None);
+        let method = method - listed.first * DECODERS_PER_METHOD;
+        listed.adapter.decode(method, payload, reply, &mut wrapped)?;
+        return Ok(wrapped.take());
+    }
+
     match A::wire() {
         Some(wire) => (wire.decode)(method, payload, reply),
         None => Err(postcard::Error::WontImplement),
+    }
+}
+
+/// Encodes `message`, which `erased` holds.
+#[inline]
+pub(crate) fn encode<A: Actor>(
+    message: &A::Message,
+    erased: &dyn AnyMessage,
+    encoding: Encoding,
+    out: &mut Envelope,
+) -> Result<(), postcard::Error> {
+    let Some(wire) = A::wire() else { return Err(postcard::Error::WontImplement) };
+    match (wire.encode_positional, encoding) {
+        (None, _) | (_, Encoding::Declared) => (wire.encode)(message, out),
+        (Some(encode), Encoding::Positional) => encode(message, out),
+        (Some(_), Encoding::Both) => evolving::encode_both(erased, out),
     }
 }
 
@@ -132,7 +172,7 @@ pub(crate) trait AnyMessage: Any + Send {
     /// Moves the message to [`Actor::refuse`].
     fn refuse(&mut self, error: CallError);
 
-    /// Moves the message into the mailbox of an actor of its type, unless that refuses it.
+    /// Moves the message into the mailbox of an actor that accepts its type, unless that refuses it.
     fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>>;
 
     /// Moves the message to the end of a queue of its type.
@@ -169,6 +209,12 @@ impl<A: Actor> Typed<A> {
         typed.take()
     }
 
+    /// Undoes [`Typed::take_from`].
+    pub(crate) fn put_into(erased: &mut dyn Any, message: A::Message) {
+        let Some(typed) = erased.downcast_mut::<Self>() else { other_type() };
+        typed.0 = Some(message);
+    }
+
     pub(crate) fn erase(item: Item<A::Message>) -> AnyItem {
         let (message, trace) = match item {
             Item::Message(message) => (message, None),
@@ -193,8 +239,8 @@ fn moved_out() -> ! {
 }
 
 #[cold]
-fn other_type() -> ! {
-    unreachable!("a message meets only actors of its own type")
+pub(crate) fn other_type() -> ! {
+    unreachable!("a message meets only actors that accept its type")
 }
 
 impl<A: Actor> AnyMessage for Typed<A> {
@@ -224,12 +270,12 @@ impl<A: Actor> AnyMessage for Typed<A> {
     }
 
     fn encode(&self, encoding: Encoding, out: &mut Envelope) -> Result<(), postcard::Error> {
-        let Some(wire) = A::wire() else { return Err(postcard::Error::WontImplement) };
-        match (wire.encode_positional, encoding) {
-            (None, _) | (_, Encoding::Declared) => (wire.encode)(self.get(), out),
-            (Some(encode), Encoding::Positional) => encode(self.get(), out),
-            (Some(_), Encoding::Both) => evolving::encode_both(self, out),
+        if const { !A::INTERFACES.is_empty() }
+            && let Some(listed) = self.actor_type().interface_with(A::method_index(self.get()))
+        {
+            return listed.adapter.encode(self, encoding, out);
         }
+        encode::<A>(self.get(), self, encoding, out)
     }
 
     fn boxed(&mut self) -> Box<dyn AnyMessage> {
@@ -241,6 +287,12 @@ impl<A: Actor> AnyMessage for Typed<A> {
     }
 
     fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>> {
+        if const { A::PROXY_FOR.is_some() }
+            && let Some(adapter) = to.actor_type().adapter_for(self.actor_type())
+        {
+            return adapter.offer(self, to);
+        }
+
         let Some(cell) = (to as &dyn Any).downcast_ref::<ActorCell<A>>() else { other_type() };
         let (message, refused) = match cell.offer(self.take(), 0) {
             Ok(()) => return Ok(()),
@@ -267,29 +319,42 @@ impl dyn AnyMessage {
 
     #[inline]
     pub(crate) fn identify_for(&self, reader: Reader<'_>) -> Result<MethodId, CastError> {
-        let remote = (self.actor_type().remote)().zip(self.remote_index());
-        let method = remote.and_then(|(remote, index)| remote.identify_for(index, reader));
+        let method = self.remote_method().and_then(|method| method.among.identify_for(method.index, reader));
         method.ok_or_else(|| self.local_only())
     }
 
+    /// Returns `None` if the actor type or interface that declares the message's method has no wire name.
+    #[inline]
+    pub(crate) fn remote_method(&self) -> Option<RemoteMethod> {
+        let actor = self.actor_type();
+        if !actor.interfaces.is_empty()
+            && let Some(listed) = actor.interface_with(self.called().index())
+        {
+            let index = self.called().index() - listed.first;
+            return Some(RemoteMethod { among: (listed.proxy.remote)()?, index });
+        }
+        Some(RemoteMethod { among: (actor.remote)()?, index: self.remote_index()? })
+    }
+
     pub(crate) fn method_name(&self) -> &'static str {
-        let ActorType { remote, method_names, .. } = self.actor_type();
-        let remote =
-            remote().zip(self.remote_index()).and_then(|(it, index)| (it.methods)().get(index));
-        let local = || method_names.get(self.called().index()).copied();
+        let remote = self.remote_method().and_then(|method| (method.among.methods)().get(method.index));
+        let local = || self.actor_type().method_name(self.called().index());
         remote.map(|method| method.name).or_else(local).unwrap_or_default()
     }
 
     /// The error for a message that cannot be sent to another node.
     #[cold]
     pub(crate) fn local_only(&self) -> CastError {
-        let name = (self.actor_type().name)();
-        CastError::BadMessage(match self.remote_index() {
+        let actor = self.actor_type();
+        let declaring = actor.interface_with(self.called().index()).map_or(actor, |listed| listed.proxy);
+        let name = (declaring.name)();
+        let noun = if declaring.is_proxy() { "trait" } else { "actor type" };
+        CastError::BadMessage(match self.remote_method() {
             Some(_) => {
                 format!("`{}` of {name} works only on the actor's own node", self.method_name())
             }
             None => format!(
-                "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
+                "{name} cannot be reached from other nodes: give the {noun} a name with `#[actor(name = ..)]`"
             ),
         })
     }

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use super::Node;
 use super::per_thread::{Padded, PerThread};
 use crate::actor::{Actor, Method};
+use crate::interface::table::{Implementation, method_names};
 use crate::life::cell::type_name;
 use crate::proto::splitmix::splitmix64;
 use crate::remote::wire::MethodKey;
@@ -122,7 +123,7 @@ pub(crate) struct MethodTimings {
     pub(crate) calls: Timing,
 }
 
-/// The timings of each of an actor type's `METHOD_NAMES`, followed by those of its events. The outer `Arc` belongs to
+/// The timings of each of an actor type's methods, followed by those of its events. The outer `Arc` belongs to
 /// [one thread](super::per_thread).
 pub(crate) type TypeTimings = Arc<Padded<Arc<[MethodTimings]>>>;
 
@@ -246,7 +247,8 @@ impl Timings {
         &self,
         id: TypeId,
         describe: fn() -> (&'static str, bool, Option<WireMethods>),
-        names: &[&'static str],
+        names: &'static [&'static str],
+ interfaces: &'static [Implementation],
     ) -> TypeTimings {
         let find_or_add = || {
             let mut types = self.types.lock();
@@ -254,7 +256,7 @@ impl Timings {
                 return Arc::clone(&known.methods);
             }
             let (type_name, is_built_in, wire_methods) = describe();
-            let method = |name: &&'static str| MethodTimings {
+            let method = |name| MethodTimings {
                 type_name,
                 name,
                 is_built_in,
@@ -262,7 +264,7 @@ impl Timings {
                 slow_for: AtomicU8::new(0),
                 calls: Timing::default(),
             };
-            let methods: Arc<[_]> = names.iter().chain([&EVENTS]).map(method).collect();
+            let methods: Arc<[_]> = method_names(names, interfaces).chain([EVENTS]).map(method).collect();
             types.push(TimedType { id, methods: Arc::clone(&methods), wire_methods });
             methods
         };
@@ -275,7 +277,7 @@ impl Node {
     pub(crate) fn timings_of<A: Actor>(&self) -> TypeTimings {
         let describe =
             || (type_name::<A>(), A::IS_BUILT_IN, A::wire().map(|wire| wire.remote.methods));
-        self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES)
+        self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES, A::INTERFACES)
     }
 
     /// Finds the actor type that has this method, among the types that this node has run or called. Returns its name, and

@@ -116,8 +116,7 @@ impl RemoteMethods {
 pub(crate) fn encode_both(message: &dyn AnyMessage, out: &mut Envelope) -> Result<(), Error> {
     message.encode(Encoding::Declared, out)?;
 
-    let checks = (message.actor_type().remote)().and_then(|remote| (remote.checks)());
-    let method = message.remote_index().and_then(|index| Checks::positional(checks).get(index));
+    let method = message.remote_method().and_then(|method| Checks::positional((method.among.checks)()).get(method.index));
     append_copy(method, &mut |copy| message.encode(Encoding::Positional, copy), out)
 }
 

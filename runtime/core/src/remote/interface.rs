@@ -2,13 +2,15 @@
 
 use std::any::type_name;
 
-use crate::actor::{Remote, Spawnable};
+use crate::actor::{Remote, Spawnable, Wire};
+use crate::interface::table::Implementation;
+use crate::message::erased::RemoteMethods;
 use crate::function::RemoteFunction;
 use crate::node::types::init_of;
 use crate::remote::fingerprint::{Checks, Positional, Signature};
 use crate::remote::wire::{Check, MethodKey};
 
-/// An actor type or a function, as other nodes see it.
+/// An actor type, a trait or a function, as other nodes see it.
 #[derive(Debug, Clone)]
 pub struct Interface {
     /// Its wire name.
@@ -17,6 +19,8 @@ pub struct Interface {
     pub rust_name: &'static str,
     /// The requests that other nodes can make.
     pub operations: Vec<Operation>,
+    /// The named traits that the actor type implements.
+    pub implements: Vec<Self>,
 }
 
 /// One request that other nodes can make.
@@ -46,17 +50,26 @@ pub enum OperationKind {
 }
 
 impl Interface {
-    /// The methods of an actor type.
+    /// The methods of an actor type, or of the proxy of a trait.
     #[must_use]
     pub fn of<A: Remote>() -> Self {
-        let operations = A::methods().iter().enumerate().map(|(index, method)| Operation {
+        let rust_name = A::PROXY_FOR.unwrap_or(type_name::<A>)();
+        Self::of_methods(Wire::<A>::of().remote, rust_name, A::INTERFACES)
+    }
+
+    fn of_methods(remote: RemoteMethods, rust_name: &'static str, traits: &[Implementation]) -> Self {
+        let checks = (remote.checks)();
+        let operations = (remote.methods)().iter().enumerate().map(|(index, method)| Operation {
             kind: OperationKind::Method(method.name),
             key: method.key,
-            check: Checks::method(A::checks(), index),
-            signature: A::checks().and_then(|checks| checks.method_signature(index)),
-            positional: Checks::positional(A::checks()).get(index),
+            check: Checks::method(checks, index),
+            signature: checks.and_then(|checks| checks.method_signature(index)),
+            positional: Checks::positional(checks).get(index),
         });
-        Self { name: A::NAME, rust_name: type_name::<A>(), operations: operations.collect() }
+        let implements = traits.iter().filter_map(|Implementation { proxy, .. }| {
+            Some(Self::of_methods((proxy.remote)()?, proxy.proxy_for?(), &[]))
+        });
+        Self { name: remote.type_name, rust_name, operations: operations.collect(), implements: implements.collect() }
     }
 
     pub(crate) fn of_spawnable<A: Spawnable>() -> Self {
@@ -82,6 +95,6 @@ impl Interface {
             signature: F::checks().and_then(|checks| checks.method_signature(0)),
             positional: None,
         };
-        Self { name: F::NAME, rust_name: type_name::<F>(), operations: vec![run] }
+        Self { name: F::NAME, rust_name: type_name::<F>(), operations: vec![run], implements: Vec::new() }
     }
 }

@@ -16,9 +16,13 @@ pub(super) fn context() -> Ident {
 /// Generates the call of a function whose error, of any type, makes the actor exit. The converted return value is
 /// passed to `take`.
 pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {
+    outcome_of(&invoke(function), take, rt, function)
+}
+
+/// Like [`outcome`], for any expression `call` that has the function's return value.
+pub(super) fn outcome_of(call: &TokenStream, take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {
     // Use the span of the return type, so that type errors point at it.
     let at = Span::mixed_site().located_at(function.output.span());
-    let call = invoke(function);
     let returned = Ident::new("__starlings_returned", at);
     let kind = Ident::new("__starlings_kind", at);
     let taken = quote_spanned!(at=> #kind.take(#returned));
@@ -35,8 +39,13 @@ pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> Tok
 /// Generates the call of a user's function, with the arguments in their declared order. The function is called by path,
 /// so that it is never mistaken for a method of the `Actor` trait with the same name.
 pub(super) fn invoke(function: &Function) -> TokenStream {
+    invoke_on(&quote!(self), function)
+}
+
+/// Like [`invoke`], where the actor is not `self`.
+pub(super) fn invoke_on(actor: &TokenStream, function: &Function) -> TokenStream {
     let name = &function.ident;
-    let receiver = function.takes_self.then(|| quote!(self));
+    let receiver = function.takes_self.then(|| actor.clone());
     let args = function.params.iter().map(|param| match param {
         Param::Context => context().into_token_stream(),
         Param::Reply(_) => quote!(__starlings_reply),

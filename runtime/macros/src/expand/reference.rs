@@ -22,6 +22,7 @@ pub(super) fn methods(actor: &Actor) -> TokenStream {
         format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
     let methods = actor.methods.iter().map(|it| method(actor, it));
     let waiting = super::waiting::method_of_ref(actor);
+    let pid = super::interface::pid_of_ref(actor);
     let (implemented, associated) = match actor.options.name {
         Some(_) => (quote!(Addressable), quote!(Methods)),
         None => (quote!(Referable), quote!(RefMethods)),
@@ -39,6 +40,7 @@ pub(super) fn methods(actor: &Actor) -> TokenStream {
         impl #generics #name #arguments #bounds {
             #(#methods)*
             #waiting
+            #pid
         }
 
         #[automatically_derived]

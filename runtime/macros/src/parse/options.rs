@@ -29,6 +29,10 @@ pub(crate) struct Options {
     pub(crate) idempotency_secs: Option<LitInt>,
     /// The paths of the stored fields that a durable actor does not keep.
     pub(crate) removed_fields: Vec<LitStr>,
+    /// The interfaces of the actor.
+    pub(crate) implements: Vec<Path>,
+    /// The names of the options that were given, except for `crate`.
+    pub(super) given: Vec<Ident>,
 }
 
 impl Options {
@@ -39,6 +43,14 @@ impl Options {
             *last = parse_quote!(tables);
         }
         parse_quote!(#path::durable)
+    }
+
+    /// Refuses any other option than `crate` and those named.
+    pub(super) fn allow_only(&self, names: &[&str], help: &str) -> Result<()> {
+        match self.given.iter().find(|option| names.iter().all(|name| *option != name)) {
+            Some(option) => Err(Error::new(option.span(), help)),
+            None => Ok(()),
+        }
     }
 
     fn parse_durable(&mut self, input: ParseStream<'_>) -> Result<()> {
@@ -70,24 +82,24 @@ impl Parse for Options {
             is_strict: false,
             sends_to: Vec::new(),
             idempotency_secs: None,
-            removed_fields: Vec::new(),
+            removed_fields: Vec::new(), implements: Vec::new(), given: Vec::new(),
         };
         while !input.is_empty() {
-            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = Strict, \
+            let help = "the options of #[actor] are name = \"…\", implements(Trait), evolve = true, durable = Strict, \
                         sends_to(Type), idempotency_secs = N, removed_fields(\"…\"), \
                         capacity = N, overflow = Policy, \
                         thread = true, spawnable = false and crate = path";
+            options.given.extend(input.fork().parse::<Ident>());
             if input.peek(Token![crate]) {
                 input.parse::<Token![crate]>()?;
                 input.parse::<Token![=]>()?;
                 options.runtime = input.call(Path::parse_mod_style)?;
             } else if input.fork().parse::<Ident>().is_ok_and(|it| it == "sends_to") {
-                input.parse::<Ident>()?;
-                let types;
-                syn::parenthesized!(types in input);
-                options.sends_to.extend(types.parse_terminated(Type::parse, Token![,])?);
+                options.sends_to.extend(list::<Type>(input)?);
+            } else if input.fork().parse::<Ident>().is_ok_and(|name| name == "implements") {
+                options.implements.extend(list::<Path>(input)?);
             } else if input.fork().parse::<Ident>().is_ok_and(|name| name == "removed_fields") {
-                options.removed_fields.extend(removed_fields(input)?);
+                options.removed_fields.extend(list::<LitStr>(input)?);
             } else {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
                 input.parse::<Token![=]>().map_err(|_| Error::new(option.span(), help))?;
@@ -113,12 +125,12 @@ impl Parse for Options {
     }
 }
 
-/// Parses the option `removed_fields("a", "b.c")`.
-fn removed_fields(input: ParseStream<'_>) -> Result<Vec<LitStr>> {
+/// Parses an option such as `removed_fields("a", "b.c")`.
+fn list<T: Parse>(input: ParseStream<'_>) -> Result<Vec<T>> {
     input.parse::<Ident>()?;
-    let paths;
-    syn::parenthesized!(paths in input);
-    Ok(paths.parse_terminated(<LitStr as Parse>::parse, Token![,])?.into_iter().collect())
+    let elements;
+    syn::parenthesized!(elements in input);
+    Ok(elements.parse_terminated(T::parse, Token![,])?.into_iter().collect())
 }
 
 /// Parses the value of the option `name`. `of` describes the named item in an error message.

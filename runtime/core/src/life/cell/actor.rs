@@ -9,6 +9,7 @@ use super::AnyCell;
 use crate::actor::Actor;
 use crate::actor::info::Info;
 use crate::error::{CallError, CastError};
+use crate::interface::adapter::Lent;
 use crate::life::activity::Activity;
 use crate::life::arrival::{Cast, Delivery};
 use crate::life::backlog::{self, Part};
@@ -31,9 +32,10 @@ use crate::remote::peer::Peer;
 
 /// Returns the wire name of an actor type, or its Rust name if other nodes cannot reach it.
 pub(crate) fn type_name<A: Actor>() -> &'static str {
-    match A::wire() {
-        Some(wire) => wire.remote.type_name,
-        None => std::any::type_name::<A>(),
+    match (A::wire(), A::PROXY_FOR) {
+        (Some(wire), _) => wire.remote.type_name,
+        (None, Some(interface_name)) => interface_name(),
+        (None, None) => std::any::type_name::<A>(),
     }
 }
 
@@ -186,7 +188,13 @@ impl dyn ActorRecord {
 
     /// See [`AnyMailbox::push_when_room`].
     pub(crate) async fn push_when_room(&self, message: &mut dyn AnyMessage) -> bool {
-        self.mailbox().push_when_room(message, trace_for(self.core())).await
+        let trace = trace_for(self.core());
+        let Some(adapter) = self.actor_type().adapter_for(message.actor_type()) else {
+            return self.mailbox().push_when_room(message, trace).await;
+        };
+
+        let mut lent = Lent::new(adapter, message);
+        lent.push_when_room(self.mailbox(), trace).await
     }
 
     /// Appends a call even if the mailbox is full, and refuses it if the mailbox is closed.

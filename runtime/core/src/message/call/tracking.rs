@@ -172,7 +172,7 @@ impl Tracking {
 
     /// Begins to track a call to a local actor. `is_awaited` is `false` if the caller uses `send`.
     #[inline]
-    pub(super) fn local<A: Actor>(
+    pub(crate) fn local<A: Actor>(
         callee: &ActorCell<A>,
         message: &A::Message,
         recorded: Recorded,

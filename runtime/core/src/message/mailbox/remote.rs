@@ -30,11 +30,10 @@ impl Arrival<'_> {
     /// Returns the key that the sender has to pause: that of the whole receiver, or that of its full method.
     fn key_of(&self, cause: Cause) -> ReceiverKey {
         let Cause::Method(method) = cause else { return self.key };
-        let Some(remote) = (self.actor.remote)() else { return self.key };
 
         // The sender knows the method by another key if only one of the two builds has `evolve`.
         let is_for_method =
-            |cast: &&Cast<'_>| remote.resolve(**cast).is_some_and(|found| found.index == method);
+            |cast: &&Cast<'_>| self.actor.resolve(**cast).is_some_and(|found| found.first + found.resolved.index == method);
         self.casts.iter().find(is_for_method).map_or(self.key, |cast| self.key.of_method(cast.key))
     }
 }
