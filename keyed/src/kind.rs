@@ -4,8 +4,10 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::service::{AddressSpace, Namespace};
-use starlings_runtime::{Addressable, CallError, Node, NodeId, PendingCall, Pid, Ref, Remote};
+use starlings_runtime::service::{AddressSpace, Namespace, expected_type};
+use starlings_runtime::{
+    Addressable, CallError, Node, NodeId, PendingCall, Pid, Ref, Referent, Remote,
+};
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
@@ -18,10 +20,10 @@ use crate::via::ViaKey;
 /// Adds methods to `Node` that reach and inspect the cluster's keyed actors.
 pub trait KeyedActors {
     /// Returns a handle to the actors of a keyed actor type (kind). The kind need not be declared on this node, or on
-    /// any node yet.
+    /// any node yet. `A` is the actor type, or one of its interfaces.
     ///
     /// A hidden node cannot reach keyed actors.
-    fn keyed<A: Remote>(&self, kind: &str) -> Kind<A>;
+    fn keyed<A: ?Sized + Referent<Actor: Remote>>(&self, kind: &str) -> Kind<A>;
 
     /// Lists the kinds that connected nodes have declared, sorted by name. This reads local state, and sends no
     /// message.
@@ -46,7 +48,7 @@ pub trait KeyedActors {
 
 /// A handle that addresses the actors of one keyed actor type (kind) by key. [`KeyedActors::keyed`] returns it, and it
 /// is cheap to clone.
-pub struct Kind<A> {
+pub struct Kind<A: ?Sized> {
     shared: Arc<Shared>,
     actor: PhantomData<fn() -> A>,
 }
@@ -57,7 +59,7 @@ struct Shared {
     addresses: AddressSpace,
 }
 
-impl<A> Kind<A> {
+impl<A: ?Sized> Kind<A> {
     /// The name of the keyed actor type.
     #[must_use]
     pub fn name(&self) -> &str {
@@ -83,7 +85,7 @@ impl<A> Kind<A> {
     }
 }
 
-impl<A: Remote> Kind<A> {
+impl<A: ?Sized + Referent> Kind<A> {
     /// Returns the address of a key's actor, with the actor's methods on it. A key must have 1 to 512 bytes.
     ///
     /// Keys that are equal up to their first slash are in the same shard, and so on the same node. Use that for keys that
@@ -91,11 +93,13 @@ impl<A: Remote> Kind<A> {
     #[must_use]
     pub fn get(&self, key: impl AsRef<str>) -> Ref<A>
     where
-        A: Addressable,
+        A::Actor: Addressable,
     {
         Ref::from_address(self.shared.addresses.address(key.as_ref()))
     }
+}
 
+impl<A: Remote> Kind<A> {
     /// Like [`Kind::get`], but returns an address whose methods take closures. It also works for an actor that is written by
     /// hand.
     #[must_use]
@@ -158,10 +162,10 @@ impl<A: Remote> Kind<A> {
 }
 
 impl KeyedActors for Node {
-    fn keyed<A: Remote>(&self, kind: &str) -> Kind<A> {
-        let locator = KeyLocator::new(self, kind, A::NAME);
+    fn keyed<A: ?Sized + Referent<Actor: Remote>>(&self, kind: &str) -> Kind<A> {
+        let locator = KeyLocator::new(self, kind, expected_type::<A::Actor>());
         let namespace = Namespace::Kind(kind.to_owned());
-        let addresses = self.address_space::<A>(namespace, || Arc::new(locator.clone()));
+        let addresses = self.address_space::<A::Actor>(namespace, || Arc::new(locator.clone()));
         let shared = Shared { name: kind.to_owned(), locator, addresses };
         Kind { shared: Arc::new(shared), actor: PhantomData }
     }
@@ -197,13 +201,13 @@ async fn ask_hosts<R>(
     answers
 }
 
-impl<A> Clone for Kind<A> {
+impl<A: ?Sized> Clone for Kind<A> {
     fn clone(&self) -> Self {
         Self { shared: Arc::clone(&self.shared), actor: PhantomData }
     }
 }
 
-impl<A> fmt::Debug for Kind<A> {
+impl<A: ?Sized> fmt::Debug for Kind<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Kind").field(&self.shared.name).finish()
     }

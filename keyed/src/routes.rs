@@ -91,11 +91,13 @@ impl Routes {
         self.changes.next(shard_of(key, shards).into())
     }
 
-    /// Looks up a key of the actor type with this wire name.
+    /// Looks up a key of the actor type with this wire name, or of any type if the name is empty.
     pub(crate) fn owner(&self, actor: &str, key: &str) -> Result<Owner, RefError> {
         let shard = match &*self.shape.read() {
             None => return Ok(Owner::None),
-            Some(Ok(shape)) if shape.actor == actor => shard_of(key, shape.slots),
+            Some(Ok(shape)) if shape.actor == actor || actor.is_empty() => {
+                shard_of(key, shape.slots)
+            }
             Some(Ok(shape)) => {
                 return Err(RefError::Mismatch(format!(
                     "the hosting nodes run the actor {}, but the caller expects {actor}",

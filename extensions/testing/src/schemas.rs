@@ -37,7 +37,7 @@ use starlings::NodeBuilder;
 use starlings::tables::TableKey;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{Interface, OperationKind};
-use starlings_runtime::{DuplicateType, Remote, RemoteFunction};
+use starlings_runtime::{DuplicateType, Referent, Remote, RemoteFunction};
 use stored::Store;
 
 /// The environment variable that makes [`Schemas::check`] rewrite the file.
@@ -110,25 +110,31 @@ struct Comparison {
 }
 
 impl Schemas {
-    /// Starts with the spawnable actor types and the functions of `builder`, and its `named_values` setting.
+    /// Starts with the spawnable actor types, their interfaces and the functions of `builder`, and its `named_values` setting.
     ///
     /// Pass the builder that your program starts its nodes with. The builder is not started.
     pub fn of(builder: &NodeBuilder) -> Self {
         let mut parts = samples::node_parts();
         let duplicate = builder.add_types_to(&mut parts).err();
-        Self {
-            interfaces: parts.interfaces(),
+        let empty = Self {
+            interfaces: Vec::new(),
             jobs: OrdMap::new(),
             duplicate,
             has_named_values: builder.has_named_values(),
             stores: Vec::new(),
             samples: Vec::new(),
-        }
+        };
+        parts.interfaces().into_iter().fold(empty, Self::with_interface)
     }
 
-    /// Adds the methods of an actor type that receives messages from other nodes, but is not spawnable.
-    pub fn actor<A: Remote>(mut self) -> Self {
-        let interface = Interface::of::<A>();
+    /// Adds the methods of an actor type that receives messages from other nodes but is not spawnable, and those of its
+    /// interfaces. To add an interface alone, write `actor::<dyn Member>()`.
+    pub fn actor<A: ?Sized + Referent<Actor: Remote>>(self) -> Self {
+        self.with_interface(Interface::of::<A::Actor>())
+    }
+
+    fn with_interface(mut self, interface: Interface) -> Self {
+        self = interface.implements.iter().cloned().fold(self, Self::with_interface);
         if self.interfaces.iter().all(|known| known.rust_name != interface.rust_name) {
             self.interfaces.push(interface);
         }
@@ -243,6 +249,15 @@ impl Schemas {
             // A node of 0.1.4 tells its peers the encoding of its spawnable types only, and reads no other.
             let can_gain_evolve = !file.is_from_0_1_4
                 || locked.contains_key(&format!("spawn {}", part::escaped(interface.name)));
+            for implemented in &interface.implements {
+                let entry = messages::implementation(interface.name, implemented.name);
+                changes.extend(messages::compare(
+                    locked.remove(&entry.label).as_ref(),
+                    &entry,
+                    None,
+                ));
+                entries.push(entry);
+            }
             for operation in &interface.operations {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;
                 let old = locked.remove(&entry.label);

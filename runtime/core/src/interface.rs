@@ -17,7 +17,7 @@ pub(crate) mod adapter;
 pub mod generated;
 pub(crate) mod table;
 
-use crate::actor::Actor;
+use crate::actor::{Actor, Remote};
 
 /// The type that a [`Ref`](crate::Ref) refers to: an actor type, or `dyn Trait` for a trait with `#[actor]`.
 #[diagnostic::on_unimplemented(
@@ -67,4 +67,11 @@ impl<A: Actor> Implements<A> for A {
     fn as_wrapped(message: &A::Message) -> Option<&A::Message> {
         Some(message)
     }
+}
+
+/// Returns the wire name of the actor type that senders of `A`'s messages expect at an address. It is empty for the proxy of
+/// an interface, which any type may implement.
+#[must_use]
+pub const fn expected_type<A: Remote>() -> &'static str {
+    if A::PROXY_FOR.is_some() { "" } else { A::NAME }
 }

@@ -21,7 +21,7 @@
 //! | state handoff | [`Handoff`], [`Encoded`] |
 //! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`], [`after_yield`], [`registry_of`] |
 //! | the side effects of durable actors | [`HoldingEffects`], [`Effects`], [`holds_effects`], [`after_commit`], [`refuse_commit`], [`catch_handler`] |
-//! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
+//! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`], [`expected_type`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
 //! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`encode_with`], [`decode_kept`], [`ReadBack`], [`StoreError`], `take_named`, [`ArgumentMatch`], [`rename_arguments`] |
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
@@ -162,6 +162,7 @@
 //! | `Call::retried_after_no_proc` | marks a call that is retried after `NoProc`: that failure is not counted, and never comes from a handler |
 //! | `Node::timing`, `Node::read_timings` | return the [`Timing`] of a service's operation, and read all timings |
 //! | `Actor::METHOD_NAMES`, `Actor::method_index` | name the method that a message is for |
+//! | `Actor::INTERFACES`, `Actor::PROXY_FOR` | the traits that an actor implements, and the trait whose messages a generated type has |
 //! | `Node::timers_count` | the number of timers that are set |
 //! | `Node::answers_awaited` | the number of answers that are awaited from other nodes |
 //! | `Node::paused_on` | the number of receivers on a peer that have paused this node's senders |
@@ -191,6 +192,7 @@
 //! | `Counters::set_refused_connections` | registers the transport's counter of refused connections |
 
 pub use crate::actor::HoldsKey;
+pub use crate::interface::expected_type;
 pub use crate::life::effects::{Effects, HoldingEffects};
 pub use crate::life::effects::{after_commit, catch_handler, holds_effects, refuse_commit};
 pub use crate::life::ending::QueuedStart;

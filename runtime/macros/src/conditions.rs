@@ -7,7 +7,9 @@
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{ToTokens, quote};
-use syn::{Attribute, FnArg, ImplItem, ItemImpl, ItemTrait, Meta, Path, Signature, TraitItem, parse_quote};
+use syn::{
+    Attribute, FnArg, ImplItem, ItemImpl, ItemTrait, Meta, Path, Signature, TraitItem, parse_quote,
+};
 
 /// An impl block or a trait.
 pub(crate) trait Block: Clone + ToTokens {

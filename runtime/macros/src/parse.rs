@@ -12,7 +12,9 @@ mod options;
 use concrete::concrete;
 pub(crate) use evolve::Evolves;
 use evolve::{Evolve, check_evolve, evolves, take_evolve};
-pub(crate) use interface::{Handler, Implementation, Interface, implementation, interface, is_trait, proxy_ident};
+pub(crate) use interface::{
+    Handler, Implementation, Interface, implementation, interface, is_trait, proxy_ident,
+};
 pub(crate) use mark::take_local;
 use mark::{Mark, MarkOptions, take_mark};
 pub(crate) use options::{Options, wire_name};
@@ -155,7 +157,18 @@ pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
         return Err(Error::new(ident.span(), help));
     };
     methods.sort_by_key(|method| method.is_local);
-    let mut actor = Actor { options, block, ty, ident, init, methods, infos, terminate, unmarked, proxy_for: None };
+    let mut actor = Actor {
+        options,
+        block,
+        ty,
+        ident,
+        init,
+        methods,
+        infos,
+        terminate,
+        unmarked,
+        proxy_for: None,
+    };
     durable::check(&actor)?;
     generics::add_bounds(&mut actor, must_be_sync)?;
     if actor.options.name.is_some() {

@@ -94,7 +94,6 @@ mod receiving;
 pub(crate) mod record;
 mod reminders;
 mod reminding;
-mod replied;
 pub(crate) mod report;
 mod requests;
 mod row_store;
@@ -123,13 +122,13 @@ pub use listing::{Outboxes, Undelivered};
 #[doc(hidden)]
 pub mod generated {
     pub use bytes::Bytes;
+    pub use starlings_runtime::returned::{PlainReply, Replied};
 
     pub use super::book::Receipt;
     pub use super::ledger::Answer;
     pub use super::loading::load;
     pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
     pub use super::reminding::{Codec, DueReminder, Progress, Reminding};
-    pub use super::replied::{PlainReply, Replied};
     pub use super::requests::answer_queued_calls;
     pub use super::serving::serve;
     pub use super::sweep::host_task;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{Actor, ExitReason, Node, Pid};
+use starlings_runtime::{Actor, ExitReason, Implements, Node, Pid, Ref, Referable, Referent};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -26,6 +26,9 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// registered under a name, join a group, be linked or monitored, and be sent to other nodes. To simulate a crash, pass it
 /// to `node.kill`. A call that the test has already read stays with the test: it fails with `Down` when the test drops its
 /// message, and succeeds if the test replies.
+///
+/// A `Probe<dyn Member>` takes the place of any actor with that interface: pass [`Probe::to_ref`] to the code under test,
+/// and read `MemberMessage`s.
 ///
 /// No code of `A` runs, so guards do not postpone messages, and events such as `Down` are dropped. Dropping the probe
 /// stops its actor with `Normal`. All waiting uses tokio's clock, so it takes no real time if that clock is paused.
@@ -85,10 +88,10 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// ```
 #[doc(alias("TestProbe", "mock", "stub"))]
 #[must_use = "the actor of a probe stops when the probe is dropped"]
-pub struct Probe<A: Actor> {
+pub struct Probe<A: ?Sized + Referent> {
     node: Node,
-    pid: Pid<A>,
-    shared: Arc<Shared<A>>,
+    pid: Pid<A::Actor>,
+    shared: Arc<Shared<A::Actor>>,
 }
 
 /// An expectation of a [`Probe`] was not met. `place` is the line of the test that had it.
@@ -146,6 +149,14 @@ enum Stage {
 struct Receiver<A: Actor>(Arc<Shared<A>>);
 
 impl<A: Actor> Probe<A> {
+    /// Returns the pid to give to the code under test.
+    #[must_use]
+    pub fn pid(&self) -> Pid<A> {
+        self.pid.clone()
+    }
+}
+
+impl<A: Actor, R: ?Sized + Referent<Actor = A>> Probe<R> {
     /// Starts a probe on `node`. If the node is shutting down, the probe has exited from the start.
     pub fn spawn(node: &Node) -> Self {
         let received = Mutex::new(Received { unread: VecDeque::new(), stage: Stage::Running });
@@ -155,10 +166,13 @@ impl<A: Actor> Probe<A> {
         Self { node: node.clone(), pid, shared }
     }
 
-    /// Returns the pid to give to the code under test.
+    /// Returns a `Ref` to give to the code under test.
     #[must_use]
-    pub fn pid(&self) -> Pid<A> {
-        self.pid.clone()
+    pub fn to_ref(&self) -> Ref<R>
+    where
+        A: Referable + Implements<R>,
+    {
+        Ref::to(&self.pid)
     }
 
     /// Returns the oldest unread message, and waits up to 30 s for one.
@@ -245,13 +259,13 @@ impl<A: Actor> Probe<A> {
     }
 }
 
-impl<A: Actor> Drop for Probe<A> {
+impl<A: ?Sized + Referent> Drop for Probe<A> {
     fn drop(&mut self) {
         self.node.stop(&self.pid, ExitReason::Normal);
     }
 }
 
-impl<A: Actor> fmt::Debug for Probe<A> {
+impl<A: ?Sized + Referent> fmt::Debug for Probe<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Probe").field(&self.pid).finish()
     }

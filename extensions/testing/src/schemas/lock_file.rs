@@ -134,7 +134,7 @@ fn validate(entries: Vec<Numbered>) -> Result<Vec<Part>, Fault> {
             _ if !labels.insert(&entry.label) => Some("occurs twice"),
             Some("method" | "spawn" | "function") => messages::problem(entry),
             Some("table" | "stored") => stored::problem(entry),
-            Some("job") => None,
+            Some("job" | "interface") => None,
             Some(_) | None => Some("is not a known kind of entry"),
         };
         if let Some(problem) = problem {

@@ -49,6 +49,11 @@ pub(super) fn entry(
     Ok(entry)
 }
 
+/// Records that an actor type implements an interface, whose methods have their own entries.
+pub(super) fn implementation(actor: &str, interface: &str) -> Part {
+    Part::line(&format!("interface {} of {}", escaped(interface), escaped(actor)), "implemented")
+}
+
 pub(super) fn describe(
     entry: &Part,
     shape: &Shape,

@@ -5,8 +5,12 @@
 //! tries the receiver with the most `&` first (autoref specialization). The macro therefore calls
 //! `(&&&&Returned(&outcome)).how_returned()`, with the traits of this module in scope.
 
+mod replied;
+
 use std::error::Error;
 use std::fmt::Display;
+
+pub use replied::{PlainReply, Replied};
 
 use crate::reason::ExitReason;
 

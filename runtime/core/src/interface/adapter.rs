@@ -11,8 +11,8 @@ use crate::message::call::pushing::Pushing;
 use crate::message::call::tracking::{Recorded, Tracking};
 use crate::message::erased::{self, AnyMessage, Typed, other_type};
 use crate::message::mailbox::{AnyMailbox, Refused};
-use crate::message::trace::TraceContext;
 use crate::message::reply::{AnyReply, ReplyTo};
+use crate::message::trace::TraceContext;
 use crate::remote::envelope::Envelope;
 use crate::remote::wire::Encoding;
 
@@ -72,7 +72,11 @@ impl<'a> Lent<'a> {
     }
 
     /// See [`AnyMailbox::push_when_room`].
-    pub(crate) async fn push_when_room(&mut self, to: &AnyMailbox, trace: Option<TraceContext>) -> bool {
+    pub(crate) async fn push_when_room(
+        &mut self,
+        to: &AnyMailbox,
+        trace: Option<TraceContext>,
+    ) -> bool {
         self.is_pushed = to.push_when_room(&mut *self.wrapped, trace).await;
         self.is_pushed
     }

@@ -39,6 +39,9 @@ pub trait Handles<I: ?Sized + Referent>: Implements<I> {
     /// The methods whose handlers take a `Reply` or `Items`.
     const DEFERRING: &'static [usize];
 
+    /// Whether every handler is synchronous, returns its answer and has no guard, as those of a durable actor must.
+    const ARE_PLAIN: bool;
+
     /// The methods that have a guard.
     const GUARDED: &'static [usize];
 
@@ -65,27 +68,73 @@ pub struct StreamReply<T> {
     note = "a call returns the declared type or takes a `Reply`, a cast returns nothing or a `Result<(), E>`, and a stream takes `Items`"
 )]
 pub trait Respond<V, O> {
-    /// Sends the value to the caller, or converts it to the outcome of a cast.
+    /// Runs the handler, and sends its value to the caller or makes it the outcome of a cast.
     ///
     /// # Errors
     /// Returns the error of a cast.
-    fn respond<A: Actor>(self, cx: &Cx<A>, value: V, to_outcome: impl FnOnce(V) -> O) -> Result<()>;
+    fn respond<A: Answers>(
+        self,
+        actor: &mut A,
+        cx: &mut Cx<A>,
+        handler: impl FnOnce(&mut A, &mut Cx<A>) -> V,
+        may_change: bool,
+        is_error: impl FnOnce(&V) -> bool,
+        to_outcome: impl FnOnce(V) -> O,
+    ) -> Result<()>;
+}
+
+/// How an actor answers the calls of its interfaces. A durable actor runs each as a transaction.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` must list this trait among its interfaces",
+    note = "name the trait on the impl block that has `init`, as in `#[actor(implements(Member))]`"
+)]
+pub trait Answers: Actor {
+    /// Runs the handler, and sends its value. Only a transaction needs to know whether the handler takes `&mut self`, and
+    /// whether its value is an `Err`.
+    #[inline]
+    fn answer<R>(
+        &mut self,
+        cx: &mut Cx<Self>,
+        handler: impl FnOnce(&mut Self, &mut Cx<Self>) -> R,
+        _may_change: bool,
+        _is_error: impl FnOnce(&R) -> bool,
+        reply: Reply<R>,
+    ) {
+        let value = handler(self, cx);
+        if Self::OVERFLOW == Overflow::DropOldest {
+            cx.before_answer();
+        }
+        reply.send(value);
+    }
 }
 
 impl<V, O: Outcome> Respond<V, O> for NoReply {
     #[inline]
-    fn respond<A: Actor>(self, _: &Cx<A>, value: V, to_outcome: impl FnOnce(V) -> O) -> Result<()> {
-        to_outcome(value).outcome()
+    fn respond<A: Answers>(
+        self,
+        actor: &mut A,
+        cx: &mut Cx<A>,
+        handler: impl FnOnce(&mut A, &mut Cx<A>) -> V,
+        _: bool,
+        _: impl FnOnce(&V) -> bool,
+        to_outcome: impl FnOnce(V) -> O,
+    ) -> Result<()> {
+        actor.__starlings_turn(cx, |actor, cx| to_outcome(handler(actor, cx)).outcome())
     }
 }
 
 impl<R, O> Respond<R, O> for Reply<R> {
     #[inline]
-    fn respond<A: Actor>(self, cx: &Cx<A>, value: R, _: impl FnOnce(R) -> O) -> Result<()> {
-        if A::OVERFLOW == Overflow::DropOldest {
- cx.before_answer();
-}
-        self.send(value);
+    fn respond<A: Answers>(
+        self,
+        actor: &mut A,
+        cx: &mut Cx<A>,
+        handler: impl FnOnce(&mut A, &mut Cx<A>) -> R,
+        may_change: bool,
+        is_error: impl FnOnce(&R) -> bool,
+        _: impl FnOnce(R) -> O,
+    ) -> Result<()> {
+        actor.answer(cx, handler, may_change, is_error, self);
         Ok(())
     }
 }

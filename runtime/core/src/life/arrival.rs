@@ -19,7 +19,8 @@ use crate::remote::wire::{Check, Encoding, MethodKey};
 use crate::routing::dead_letters::DeadLetterReason;
 
 /// Ends the text of the error for a message whose key the actor lacks.
-pub(crate) const NO_SUCH_METHOD: &str = "has no method with this name and signature on the receiving node";
+pub(crate) const NO_SUCH_METHOD: &str =
+    "has no method with this name and signature on the receiving node";
 
 /// An encoded message: its method and its arguments.
 #[derive(Clone, Copy)]

@@ -321,15 +321,18 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
-        let PushedCall { outcome, tracking } = adapter.push_call(message, Arc::clone(&callee), &|reply| {
-            if let Some(reply) = (reply as &mut dyn Any).downcast_mut::<Reply<R>>() {
-                reply.attach_caller().set_deadline(deadline.earliest());
-            }
-        });
+        let PushedCall { outcome, tracking } =
+            adapter.push_call(message, Arc::clone(&callee), &|reply| {
+                if let Some(reply) = (reply as &mut dyn Any).downcast_mut::<Reply<R>>() {
+                    reply.attach_caller().set_deadline(deadline.earliest());
+                }
+            });
 
         let state = match outcome {
             Ok(None) => Pending::Local { answer, callee },
-            Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(Box::new(answer)), callee },
+            Ok(Some(pushing)) => {
+                Pending::Pushing { pushing, answer: Some(Box::new(answer)), callee }
+            }
             Err(error) => return Self::unsent(callee.core().pid(), error, deadline, tracking),
         };
         Self { state, deadline, detach: None, tracking }

@@ -66,9 +66,9 @@ impl ActorType {
                 id: TypeId::of::<A>(),
                 name: type_name::<A>,
                 method_names: A::METHOD_NAMES,
-interfaces: A::INTERFACES,
-proxy_for: A::PROXY_FOR,
- timings: Node::timings_of::<A>,
+                interfaces: A::INTERFACES,
+                proxy_for: A::PROXY_FOR,
+                timings: Node::timings_of::<A>,
                 overflow: A::OVERFLOW,
                 on_service_thread: A::ON_SERVICE_THREAD,
                 is_built_in: A::IS_BUILT_IN,
@@ -319,7 +319,8 @@ impl dyn AnyMessage {
 
     #[inline]
     pub(crate) fn identify_for(&self, reader: Reader<'_>) -> Result<MethodId, CastError> {
-        let method = self.remote_method().and_then(|method| method.among.identify_for(method.index, reader));
+        let method =
+            self.remote_method().and_then(|method| method.among.identify_for(method.index, reader));
         method.ok_or_else(|| self.local_only())
     }
 
@@ -337,7 +338,8 @@ impl dyn AnyMessage {
     }
 
     pub(crate) fn method_name(&self) -> &'static str {
-        let remote = self.remote_method().and_then(|method| (method.among.methods)().get(method.index));
+        let remote =
+            self.remote_method().and_then(|method| (method.among.methods)().get(method.index));
         let local = || self.actor_type().method_name(self.called().index());
         remote.map(|method| method.name).or_else(local).unwrap_or_default()
     }
@@ -346,7 +348,8 @@ impl dyn AnyMessage {
     #[cold]
     pub(crate) fn local_only(&self) -> CastError {
         let actor = self.actor_type();
-        let declaring = actor.interface_with(self.called().index()).map_or(actor, |listed| listed.proxy);
+        let declaring =
+            actor.interface_with(self.called().index()).map_or(actor, |listed| listed.proxy);
         let name = (declaring.name)();
         let noun = if declaring.is_proxy() { "trait" } else { "actor type" };
         CastError::BadMessage(match self.remote_method() {

@@ -248,7 +248,7 @@ impl Timings {
         id: TypeId,
         describe: fn() -> (&'static str, bool, Option<WireMethods>),
         names: &'static [&'static str],
- interfaces: &'static [Implementation],
+        interfaces: &'static [Implementation],
     ) -> TypeTimings {
         let find_or_add = || {
             let mut types = self.types.lock();
@@ -264,7 +264,8 @@ impl Timings {
                 slow_for: AtomicU8::new(0),
                 calls: Timing::default(),
             };
-            let methods: Arc<[_]> = method_names(names, interfaces).chain([EVENTS]).map(method).collect();
+            let methods: Arc<[_]> =
+                method_names(names, interfaces).chain([EVENTS]).map(method).collect();
             types.push(TimedType { id, methods: Arc::clone(&methods), wire_methods });
             methods
         };

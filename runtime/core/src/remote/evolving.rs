@@ -116,7 +116,9 @@ impl RemoteMethods {
 pub(crate) fn encode_both(message: &dyn AnyMessage, out: &mut Envelope) -> Result<(), Error> {
     message.encode(Encoding::Declared, out)?;
 
-    let method = message.remote_method().and_then(|method| Checks::positional((method.among.checks)()).get(method.index));
+    let method = message
+        .remote_method()
+        .and_then(|method| Checks::positional((method.among.checks)()).get(method.index));
     append_copy(method, &mut |copy| message.encode(Encoding::Positional, copy), out)
 }
 

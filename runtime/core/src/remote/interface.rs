@@ -3,9 +3,9 @@
 use std::any::type_name;
 
 use crate::actor::{Remote, Spawnable, Wire};
+use crate::function::RemoteFunction;
 use crate::interface::table::Implementation;
 use crate::message::erased::RemoteMethods;
-use crate::function::RemoteFunction;
 use crate::node::types::init_of;
 use crate::remote::fingerprint::{Checks, Positional, Signature};
 use crate::remote::wire::{Check, MethodKey};
@@ -57,7 +57,11 @@ impl Interface {
         Self::of_methods(Wire::<A>::of().remote, rust_name, A::INTERFACES)
     }
 
-    fn of_methods(remote: RemoteMethods, rust_name: &'static str, traits: &[Implementation]) -> Self {
+    fn of_methods(
+        remote: RemoteMethods,
+        rust_name: &'static str,
+        traits: &[Implementation],
+    ) -> Self {
         let checks = (remote.checks)();
         let operations = (remote.methods)().iter().enumerate().map(|(index, method)| Operation {
             kind: OperationKind::Method(method.name),
@@ -69,7 +73,12 @@ impl Interface {
         let implements = traits.iter().filter_map(|Implementation { proxy, .. }| {
             Some(Self::of_methods((proxy.remote)()?, proxy.proxy_for?(), &[]))
         });
-        Self { name: remote.type_name, rust_name, operations: operations.collect(), implements: implements.collect() }
+        Self {
+            name: remote.type_name,
+            rust_name,
+            operations: operations.collect(),
+            implements: implements.collect(),
+        }
     }
 
     pub(crate) fn of_spawnable<A: Spawnable>() -> Self {
@@ -95,6 +104,11 @@ impl Interface {
             signature: F::checks().and_then(|checks| checks.method_signature(0)),
             positional: None,
         };
-        Self { name: F::NAME, rust_name: type_name::<F>(), operations: vec![run], implements: Vec::new() }
+        Self {
+            name: F::NAME,
+            rust_name: type_name::<F>(),
+            operations: vec![run],
+            implements: Vec::new(),
+        }
     }
 }

@@ -20,7 +20,12 @@ pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> Tok
 }
 
 /// Like [`outcome`], for any expression `call` that has the function's return value.
-pub(super) fn outcome_of(call: &TokenStream, take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {
+pub(super) fn outcome_of(
+    call: &TokenStream,
+    take: &TokenStream,
+    rt: &Path,
+    function: &Function,
+) -> TokenStream {
     // Use the span of the return type, so that type errors point at it.
     let at = Span::mixed_site().located_at(function.output.span());
     let returned = Ident::new("__starlings_returned", at);

@@ -6,6 +6,7 @@
 use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
+use syn::{Ident, Path};
 
 use super::calling::{context, invoke_on, outcome_of};
 use super::interface::name_hash;
@@ -16,10 +17,12 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
     let (rt, ty) = (&options.runtime, &block.self_ty);
     let (generics, _, bounds) = block.generics.split_for_impl();
 
-    let (mut functions, mut deferring, mut guarded, mut guards) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut functions, mut deferring, mut guarded, mut guards) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for Handler { function, guard } in handlers {
         let hash = name_hash(&function.ident);
-        let declared = quote_spanned!(function.span()=> <dyn #interface as #rt::interfaces::Declares<#hash>>);
+        let declared =
+            quote_spanned!(function.span()=> <dyn #interface as #rt::interfaces::Declares<#hash>>);
         functions.push(trait_function(written, function, &declared));
         if function.defers_reply() {
             deferring.push(quote!(#declared::INDEX));
@@ -29,6 +32,8 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
             guards.push(guard);
         }
     }
+    let is_sync = handlers.iter().all(|handler| !handler.function.is_async);
+    let are_plain = is_sync && deferring.is_empty() && guarded.is_empty();
 
     quote! {
         #[allow(
@@ -40,7 +45,7 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
         #block
 
         #[automatically_derived]
-        #[allow(unused_imports, unused_qualifications, clippy::all, clippy::pedantic, reason = "not every method takes everything")]
+        #[allow(unused_imports, unused_variables, unused_qualifications, clippy::all, clippy::pedantic, reason = "not every method takes everything")]
         impl #generics #interface for #ty #bounds {
             #(#functions)*
         }
@@ -49,6 +54,7 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
         #[allow(unused_qualifications, reason = "the paths are generated")]
         impl #generics #rt::interfaces::Handles<dyn #interface> for #ty #bounds {
             const DEFERRING: &'static [usize] = &[#(#deferring),*];
+            const ARE_PLAIN: bool = #are_plain;
             const GUARDED: &'static [usize] = &[#(#guarded),*];
 
             fn passes_guard(&self, __starlings_method: usize) -> bool {
@@ -60,14 +66,19 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
 }
 
 /// Generates the function of the trait that calls a handler.
-fn trait_function(written: &Implementation, function: &Function, declared: &TokenStream) -> TokenStream {
+fn trait_function(
+    written: &Implementation,
+    function: &Function,
+    declared: &TokenStream,
+) -> TokenStream {
     let (rt, cx, name) = (&written.options.runtime, context(), &function.ident);
     let parameters = function.arguments().map(|(name, ty)| quote!(#name: #ty));
     let call = invoke_on(&quote!(__starlings_actor), function);
     let outcome = outcome_of(&call, &quote!(#rt::Outcome::outcome), rt, function);
 
     let body = if let Some(item) = function.item() {
-        let finish = if function.borrows_items() { quote!(__starlings_items.finish();) } else { quote!() };
+        let finish =
+            if function.borrows_items() { quote!(__starlings_items.finish();) } else { quote!() };
         quote! {
             let __starlings_stream: #rt::interfaces::StreamReply<#item> = __starlings_responder;
             let mut __starlings_reply = __starlings_stream.reply;
@@ -85,13 +96,7 @@ fn trait_function(written: &Implementation, function: &Function, declared: &Toke
             #outcome
         }
     } else {
-        // Use the span of the return type, so that type errors point at it.
-        let value = syn::Ident::new("__starlings_value", Span::mixed_site().located_at(function.output.span()));
-        let converted = outcome_of(&quote!(#value), &quote!(::core::convert::identity), rt, function);
-        quote! {
-            let #value = #call;
-            #rt::interfaces::Respond::respond(__starlings_responder, #cx, #value, |#value| #converted)
-        }
+        respond(rt, function, &call)
     };
     quote! {
         #[inline]
@@ -103,5 +108,29 @@ fn trait_function(written: &Implementation, function: &Function, declared: &Toke
         ) -> #rt::Result<()> {
             #body
         }
+    }
+}
+
+/// Generates the call of a handler that returns its answer, or the outcome of a cast.
+fn respond(rt: &Path, function: &Function, call: &TokenStream) -> TokenStream {
+    let (cx, may_change) = (context(), function.may_change);
+    // Use the span of the return type, so that type errors point at it.
+    let value =
+        Ident::new("__starlings_value", Span::mixed_site().located_at(function.output.span()));
+    let converted = outcome_of(&quote!(#value), &quote!(::core::convert::identity), rt, function);
+    let run = quote!(let #value = #call;);
+    let (awaited, in_turn) = if function.is_async { (run, quote!()) } else { (quote!(), run) };
+    quote! {
+        use #rt::returned::PlainReply as _;
+        #awaited
+        #rt::interfaces::Respond::respond(
+            __starlings_responder,
+            __starlings_actor,
+            #cx,
+            |__starlings_actor, #cx| { #in_turn #value },
+            #may_change,
+            |#value| #rt::returned::Replied(#value).is_error_reply(),
+            |#value| #converted,
+        )
     }
 }

@@ -5,7 +5,7 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Ident, Path, parse_quote};
 
-use super::{message_ident, variant};
+use super::{context, durable, message_ident, variant};
 use crate::parse::Actor;
 
 /// An interface in `implements`.
@@ -44,7 +44,11 @@ pub(super) fn listed(actor: &Actor) -> Vec<Listed<'_>> {
 }
 
 /// Generates a match arm for each interface, which binds its message to `__starlings_inner`. `mode` is a `ref`, or empty.
-pub(super) fn arms(actor: &Actor, mode: &TokenStream, body: impl Fn(&Listed<'_>) -> TokenStream) -> TokenStream {
+pub(super) fn arms(
+    actor: &Actor,
+    mode: &TokenStream,
+    body: impl Fn(&Listed<'_>) -> TokenStream,
+) -> TokenStream {
     let message = message_ident(actor);
     let arm = |listed: &Listed<'_>| {
         let (variant, body) = (&listed.variant, body(listed));
@@ -107,10 +111,67 @@ pub(super) fn impls(actor: &Actor) -> Option<TokenStream> {
 
     // Unlike `INTERFACES`, a free constant is evaluated by `cargo check` too.
     let checks = if has_generic_interface(actor) { quote!() } else { name_checks(actor) };
+    let answers = answers(actor);
     Some(quote! {
         #(#impls)*
+        #answers
         const _: () = { #checks };
     })
+}
+
+/// Generates the arms of `handle`.
+pub(super) fn handle_arms(actor: &Actor) -> TokenStream {
+    let cx = context();
+    let earlier_calls =
+        if actor.options.is_durable { durable::earlier_calls(actor) } else { quote!() };
+    arms(
+        actor,
+        &quote!(),
+        |Listed { path, .. }| quote!({ #earlier_calls <Self as #path>::__starlings_handle(self, __starlings_inner, #cx).await }),
+    )
+}
+
+/// Generates the impl of `Answers`. For a durable actor, it also checks that each handler can be a transaction.
+fn answers(actor: &Actor) -> TokenStream {
+    let (rt, ty, cx) = (&actor.options.runtime, &actor.ty, context());
+    let (generics, _, bounds) = actor.block.generics.split_for_impl();
+    if !actor.options.is_durable {
+        return quote!(#[automatically_derived] impl #generics #rt::interfaces::Answers for #ty #bounds {});
+    }
+
+    let help = "the handlers of a durable actor must not be async, take a Reply, stream or have a guard, because each is one \
+                transaction: change those in its impl of this trait";
+    let checks = actor.options.implements.iter().map(|path| {
+        let are_plain = quote!(<#ty as #rt::interfaces::Handles<dyn #path>>::ARE_PLAIN);
+        quote_spanned!(path.span()=> ::core::assert!(#are_plain, #help);)
+    });
+    let (durable, is_strict, reply) =
+        (actor.options.durable(), actor.options.is_strict, durable::reply());
+    quote! {
+        const _: () = { #(#checks)* };
+
+        #[automatically_derived]
+        impl #rt::interfaces::Answers for #ty {
+            fn answer<__StarlingsReply>(
+                &mut self,
+                #cx: &mut #rt::Cx<Self>,
+                __starlings_handler: impl ::core::ops::FnOnce(&mut Self, &mut #rt::Cx<Self>) -> __StarlingsReply,
+                __starlings_may_change: bool,
+                __starlings_is_error: impl ::core::ops::FnOnce(&__StarlingsReply) -> bool,
+                __starlings_reply: #rt::Reply<__StarlingsReply>,
+            ) {
+                let __starlings_turn = #rt::service::HoldingEffects::begin();
+                let __starlings_value = __starlings_handler(self, #cx);
+                #durable::generated::decline_if(#cx, #is_strict && __starlings_is_error(&__starlings_value));
+                let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::Reply);
+                let __starlings_value =
+                    #durable::generated::end_turn(__starlings_turn, self, #cx, __starlings_may_change, __starlings_receipt)
+                        .map(|()| __starlings_value);
+                #cx.before_answer();
+                #reply
+            }
+        }
+    }
 }
 
 fn has_generic_interface(actor: &Actor) -> bool {
@@ -127,7 +188,8 @@ fn name_checks(actor: &Actor) -> TokenStream {
         let Some(ident) = path.segments.last().map(|last| &last.ident) else { continue };
         let name = quote!(<dyn #path as #rt::interfaces::Named>::NAME);
         for (other, other_name) in &earlier {
-            let help = format!("`{other}` and `{ident}` must have different names in #[actor(name = ..)]");
+            let help =
+                format!("`{other}` and `{ident}` must have different names in #[actor(name = ..)]");
             let collide = quote!(#rt::interfaces::names_collide(#name, #other_name));
             checks.extend(quote_spanned!(path.span()=> ::core::assert!(!#collide, #help);));
         }

@@ -18,6 +18,7 @@ pub(crate) fn interface(Interface { item, proxy }: &Interface) -> TokenStream {
         object_impls(proxy),
         proxy_type(proxy),
         methods_of_implementers(proxy),
+        crate::hidden::warnings(proxy),
         message(proxy),
         remote::remote(proxy),
         reference::methods(proxy),
@@ -37,7 +38,8 @@ fn definition(item: &ItemTrait, proxy: &Actor) -> TokenStream {
     let ItemTrait { attrs, vis, ident, generics, supertraits, .. } = item;
     let (rt, cx, message) = (&proxy.options.runtime, context(), message_type(proxy));
     let bounds = &proxy.block.generics.where_clause;
-    let future = quote!(impl ::core::future::Future<Output = #rt::Result<()>> + ::core::marker::Send);
+    let future =
+        quote!(impl ::core::future::Future<Output = #rt::Result<()>> + ::core::marker::Send);
 
     let functions = proxy.methods.iter().map(|method| {
         let Function { ident, docs, .. } = &method.function;
@@ -192,13 +194,18 @@ fn proxy_type(proxy: &Actor) -> TokenStream {
 
 /// Generates the trait that gives the interface's methods to the `Pid` and the `Ref` of each implementer.
 fn methods_of_implementers(proxy: &Actor) -> TokenStream {
-    let (rt, interface) = (&proxy.options.runtime, &proxy.proxy_for);
+    let (rt, ty, interface) = (&proxy.options.runtime, &proxy.ty, &proxy.proxy_for);
     let name = format_ident!("{}Methods", proxy.ident);
-    let doc = format!("The calls and casts of [`{}`] on the pid or `Ref` of an actor that implements it.", proxy.ident);
+    let doc = format!(
+        "The calls and casts of [`{}`] on the pid or `Ref` of an actor that implements it.",
+        proxy.ident
+    );
     let (generics, arguments, bounds) = proxy.block.generics.split_for_impl();
     let with_actor = |bound: TokenStream| {
         let mut generics = proxy.block.generics.clone();
-        generics.params.push(parse_quote!(__StarlingsActor: #bound #rt::Implements<dyn #interface>));
+        generics
+            .params
+            .push(parse_quote!(__StarlingsActor: #bound #rt::Implements<dyn #interface>));
         generics
     };
     let (of_pid, of_ref) = (with_actor(quote!()), with_actor(quote!(#rt::Referable +)));
@@ -209,18 +216,21 @@ fn methods_of_implementers(proxy: &Actor) -> TokenStream {
         let Function { ident, docs, .. } = &method.function;
         let parameters = method.function.arguments().map(|(name, ty)| quote!(#name: #ty));
         let head = quote!(fn #ident(&self #(, #parameters)*));
-        let message = wrapped_message(proxy, method);
+        let message = with_fields(proxy, method);
+        let wrapped = quote!(<__StarlingsActor as #rt::Implements<dyn #interface>>::wrap(#message));
         if let Kind::Call(reply) = &method.kind {
             let head = quote!(#head -> Self::Call<#reply>);
             let decode = codec::reply_decoder(proxy, method, reply);
             declared.push(quote!(#(#docs)* #head;));
-            by_pid.push(quote!(#head { #rt::Call::new(self, #decode, |__starlings_reply| #message) }));
+            by_pid.push(
+                quote!(#head { #rt::Call::new(self, #decode, |__starlings_reply| #wrapped) }),
+            );
             by_ref.push(quote!(#head { #target.call(#decode, |__starlings_reply| #message) }));
         } else {
             let head = quote!(#head -> ::core::result::Result<(), #rt::CastError>);
             declared.push(quote!(#(#docs)* #head;));
-            by_pid.push(quote!(#head { self.cast(#message) }));
-            by_ref.push(quote!(#head { #target.cast::<__StarlingsActor>(#message) }));
+            by_pid.push(quote!(#head { self.cast(#wrapped) }));
+            by_ref.push(quote!(#head { #target.cast::<#ty>(#message) }));
         }
     }
 
@@ -244,17 +254,10 @@ fn methods_of_implementers(proxy: &Actor) -> TokenStream {
 
         #[automatically_derived]
         impl #of_ref #name #arguments for #rt::Ref<__StarlingsActor> #bounds {
-            type Call<__StarlingsReply> = #rt::RefCall<__StarlingsActor, __StarlingsReply>;
+            type Call<__StarlingsReply> = #rt::RefCall<#ty, __StarlingsReply>;
             #(#by_ref)*
         }
     }
-}
-
-/// Generates a message of `__StarlingsActor` from the variables of a method's arguments and of its reply.
-fn wrapped_message(proxy: &Actor, method: &Method) -> TokenStream {
-    let (rt, interface) = (&proxy.options.runtime, &proxy.proxy_for);
-    let message = with_fields(proxy, method);
-    quote!(<__StarlingsActor as #rt::Implements<dyn #interface>>::wrap(#message))
 }
 
 /// Generates a method's message with a variable for each field, as an expression or a pattern.

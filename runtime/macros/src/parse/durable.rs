@@ -48,10 +48,6 @@ pub(super) fn check(actor: &Actor) -> Result<()> {
                     and no generic parameters";
         return refuse(block.self_ty.span(), help);
     }
-    if let Some(interface) = options.implements.first() {
-        let help = "a durable actor must not implement an interface: let another actor implement it, and forward the calls";
-        return refuse(interface.span(), help);
-    }
     if let Some(terminate) = terminate {
         let help = "a durable actor must not have terminate: each handler stores its own changes";
         return refuse(terminate.span(), help);

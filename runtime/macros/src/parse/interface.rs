@@ -58,7 +58,8 @@ pub(crate) fn interface(options: Options, item: ItemTrait) -> Result<Interface> 
         }
     };
     let proxy = super::actor(Options { spawnable: false, ..options }, block)?;
-    let proxy = Actor { ident: ident.clone(), proxy_for: Some(parse_quote!(#ident #arguments)), ..proxy };
+    let proxy =
+        Actor { ident: ident.clone(), proxy_for: Some(parse_quote!(#ident #arguments)), ..proxy };
     Ok(Interface { item, proxy })
 }
 
@@ -80,7 +81,11 @@ fn declaration(item: &TraitItem) -> Result<ImplItemFn> {
     Ok(method)
 }
 
-pub(crate) fn implementation(options: Options, interface: Path, mut block: ItemImpl) -> Result<Implementation> {
+pub(crate) fn implementation(
+    options: Options,
+    interface: Path,
+    mut block: ItemImpl,
+) -> Result<Implementation> {
     let help = "this option must be placed on the trait, or on the impl block that has init";
     options.allow_only(&[], help)?;
 
@@ -106,11 +111,17 @@ fn handler(item: &mut ImplItem, ty: &Type) -> Result<Handler> {
     };
     let at = written.sig.ident.span();
     if take_evolve(written)?.is_some() || take_local(&mut written.attrs).is_some() {
-        return Err(Error::new(at, "#[evolve] and #[local] must be placed on the method in the trait"));
+        return Err(Error::new(
+            at,
+            "#[evolve] and #[local] must be placed on the method in the trait",
+        ));
     }
     let guard = match take_mark(written)? {
         Some((Mark::Info, _)) => {
-            return Err(Error::new(at, "an #[info] method must be in the impl block that has init"));
+            return Err(Error::new(
+                at,
+                "an #[info] method must be in the impl block that has init",
+            ));
         }
         Some((Mark::Cast | Mark::Call, options)) => options.guard,
         None => None,

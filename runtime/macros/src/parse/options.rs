@@ -82,7 +82,9 @@ impl Parse for Options {
             is_strict: false,
             sends_to: Vec::new(),
             idempotency_secs: None,
-            removed_fields: Vec::new(), implements: Vec::new(), given: Vec::new(),
+            removed_fields: Vec::new(),
+            implements: Vec::new(),
+            given: Vec::new(),
         };
         while !input.is_empty() {
             let help = "the options of #[actor] are name = \"…\", implements(Trait), evolve = true, durable = Strict, \

@@ -32,8 +32,11 @@ impl Arrival<'_> {
         let Cause::Method(method) = cause else { return self.key };
 
         // The sender knows the method by another key if only one of the two builds has `evolve`.
-        let is_for_method =
-            |cast: &&Cast<'_>| self.actor.resolve(**cast).is_some_and(|found| found.first + found.resolved.index == method);
+        let is_for_method = |cast: &&Cast<'_>| {
+            self.actor
+                .resolve(**cast)
+                .is_some_and(|found| found.first + found.resolved.index == method)
+        };
         self.casts.iter().find(is_for_method).map_or(self.key, |cast| self.key.of_method(cast.key))
     }
 }
