@@ -19,6 +19,7 @@ pages! {
     Singletons "../docs/singletons.md"
     KeyedActors "../docs/keyed-actors.md"
     Refs "../docs/refs.md"
+    Interfaces "../docs/interfaces.md"
     Caches "../docs/caches.md"
     Tables "../docs/tables.md"
     #[cfg(feature = "durable")] OperatingTables "../docs/operating-tables.md"

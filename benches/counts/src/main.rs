@@ -1,11 +1,13 @@
 //! Repeats one operation between two calls of [`boundary`], where the script `run` reads valgrind's counters.
 //!
-//! Without an argument, it lists the operations. It uses only the API of release 0.1.4, so that it can measure old builds.
+//! Without an argument, it lists the operations. Outside of `refs`, it uses only the API of release 0.1.4, so that it can
+//! measure old builds.
 
 mod actors;
 mod jobs;
 mod keyed;
 mod local;
+mod refs;
 mod remote;
 mod services;
 
@@ -22,6 +24,8 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("counting", || Box::pin(local::counting())),
     ("call_from_task", || Box::pin(local::call_from_task())),
     ("call_from_actor", || Box::pin(local::call_from_actor())),
+    ("call_by_ref", || Box::pin(refs::call_by_ref())),
+    ("call_by_interface", || Box::pin(refs::call_by_interface())),
     ("timer", || Box::pin(local::timer())),
     ("monitor", || Box::pin(local::monitor())),
     ("session", || Box::pin(local::session())),
