@@ -45,11 +45,12 @@ pub mod actors {
     pub use starlings_runtime::{
         Actor, Addressable, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call,
         CallError, CastError, Casts, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit,
-        ExitReason, Forwardable, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, ItemStream, Items,
-        Monitor, MonitorRef, Overflow, PendingCall, PendingRefCall, Pid, PidExtras, PidParseError,
-        PidText, PidTextError, REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT, REMOTE_BYTES_MAX, Recipient,
-        Ref, RefCall, RefError, Referable, RegisterError, Remote, Reply, Result, SendItemError,
-        Spawnable, StreamError, TRACE_TARGET, Trace, TraceContext, TraceContextError, WaitingCast,
+        ExitReason, Forwardable, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Implements, Info,
+        IntoRef, ItemStream, Items, Monitor, MonitorRef, Overflow, PendingCall, PendingRefCall,
+        Pid, PidExtras, PidParseError, PidText, PidTextError, REASON_BYTES_MAX,
+        REF_TIMEOUT_DEFAULT, REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError, Referable,
+        Referent, RegisterError, Remote, Reply, Result, SendItemError, Spawnable, StreamError,
+        TRACE_TARGET, Trace, TraceContext, TraceContextError, WaitingCast,
     };
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::service::{Location, Locator, Namespace, Need, Vacancy};
-use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable};
+use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable, Referent};
 
 use super::{Groups, Pick};
 use crate::key::Key;
@@ -34,11 +34,15 @@ impl Groups {
     /// another actor fails with `Mismatch` or `BadMessage`.
     #[doc(alias("pool", "load balancing"))]
     #[must_use]
-    pub fn get<A: Referable>(&self, group: &str, pick: Pick<'_>) -> Ref<A> {
+    pub fn get<A: ?Sized + Referent<Actor: Referable>>(
+        &self,
+        group: &str,
+        pick: Pick<'_>,
+    ) -> Ref<A> {
         let rule = rule_of(group, pick);
         let scope = format!("{}{rule}/{}", Namespace::GROUP_PREFIX, self.0.effects().scope);
         let locator = || Arc::new(GroupLocator { groups: self.clone(), rule }) as _;
-        let space = self.0.node().address_space::<A>(Namespace::Scope(scope), locator);
+        let space = self.0.node().address_space::<A::Actor>(Namespace::Scope(scope), locator);
 
         Ref::from_address(if let Pick::ByKey(key) = pick {
             space.address(&format!("{group}/{key}"))

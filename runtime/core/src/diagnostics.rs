@@ -2,6 +2,7 @@
 
 #![expect(unnameable_types, reason = "only the compiler's errors show these traits")]
 
+use crate::interface::Referent;
 use crate::pid::AnyPid;
 use crate::routing::reference::{Ref, Referable};
 
@@ -25,7 +26,7 @@ impl<T: Clone + Sync> CloneAndSync for T {}
 pub trait IsPid {}
 
 #[doc(hidden)]
-impl<A: Referable> AsRef<AnyPid> for Ref<A>
+impl<A: ?Sized + Referent<Actor: Referable>> AsRef<AnyPid> for Ref<A>
 where
     Self: IsPid,
 {

@@ -10,6 +10,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `reference`, `ref_call`, `error` | [`Ref`](crate::Ref), its calls and their errors |
+//! | `into_ref` | the conversions to a `Ref` |
 //! | `detour` | another way for the calls of one `Ref` |
 //! | `address` | the routers of a node, by kind and key |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
@@ -35,6 +36,7 @@ mod driver;
 pub(crate) mod error;
 pub(crate) mod first;
 pub(crate) mod fixed;
+pub(crate) mod into_ref;
 pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod open_calls;

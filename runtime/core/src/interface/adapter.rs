@@ -31,7 +31,7 @@ pub(crate) trait Adapter: Sync {
         &self,
         message: &mut dyn Any,
         to: Arc<dyn ActorRecord>,
-        on_deferred: &dyn Fn(&mut dyn AnyReply),
+        on_deferred: &mut dyn FnMut(&mut dyn AnyReply),
     ) -> PushedCall;
 
     fn encode(
@@ -120,7 +120,7 @@ impl<A: Implements<I>, I: ?Sized + Referent> Adapter for AdapterOf<A, I> {
         &self,
         message: &mut dyn Any,
         to: Arc<dyn ActorRecord>,
-        on_deferred: &dyn Fn(&mut dyn AnyReply),
+        on_deferred: &mut dyn FnMut(&mut dyn AnyReply),
     ) -> PushedCall {
         let Some(cell) = ActorCell::<A>::downcast(to) else { other_type() };
         let mut wrapped = Self::take_wrapped(message);

@@ -9,10 +9,9 @@ use std::marker::PhantomData;
 use super::adapter::{Adapter, AdapterOf};
 use super::{Implements, Referent};
 use crate::life::arrival::Cast;
+use crate::life::core::Core;
 use crate::message::erased::{ActorType, RemoteMethods};
-use crate::pid::AnyPid;
 use crate::remote::evolving::Resolved;
-use crate::routing::error::RefError;
 
 /// One interface of one actor type.
 pub struct Implementation {
@@ -65,8 +64,12 @@ impl ActorType {
 
     #[inline]
     pub(crate) fn adapter_for(&self, proxy: &Self) -> Option<&'static dyn Adapter> {
-        let listed = self.interfaces.iter().find(|listed| listed.proxy.id == proxy.id)?;
-        Some(listed.adapter)
+        Some(self.implementation_of(proxy)?.adapter)
+    }
+
+    #[inline]
+    pub(crate) fn implementation_of(&self, proxy: &Self) -> Option<&'static Implementation> {
+        self.interfaces.iter().find(|listed| listed.proxy.id == proxy.id)
     }
 
     /// Returns the interface that has the method with this index, or `None` for one of the actor's own.
@@ -98,12 +101,11 @@ impl ActorType {
         })
     }
 
-    /// The error for an actor of this type that does not [accept](Self::accepts) `sent`.
+    /// Explains that an actor does not [accept](Self::accepts) the messages of this type.
     #[cold]
-    pub(crate) fn mismatch(&self, pid: &AnyPid, sent: &Self) -> RefError {
-        let (found, wanted) = ((self.name)(), (sent.name)());
-        let relation = if sent.is_proxy() { "which does not implement" } else { "not a" };
-        RefError::Mismatch(format!("{pid} is a `{found}`, {relation} `{wanted}`"))
+    pub(crate) fn mismatch(&self, found: &Core) -> String {
+        let relation = if self.is_proxy() { "which does not implement" } else { "not a" };
+        format!("{} is a `{}`, {relation} `{}`", found.pid(), found.type_name(), (self.name)())
     }
 
     pub(crate) const fn is_proxy(&self) -> bool {

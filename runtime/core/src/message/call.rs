@@ -333,12 +333,17 @@ impl<R: Send + 'static> PendingCall<R> {
         message: &mut dyn Any,
         answer: oneshot::Receiver<Answer<R>>,
         timeout: Duration,
+        mut kept_caller: Option<&mut Option<Arc<LocalCaller>>>,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let PushedCall { outcome, tracking } =
-            adapter.push_call(message, Arc::clone(&callee), &|reply| {
+            adapter.push_call(message, Arc::clone(&callee), &mut |reply| {
                 if let Some(reply) = (reply as &mut dyn Any).downcast_mut::<Reply<R>>() {
-                    reply.attach_caller().set_deadline(deadline.earliest());
+                    let caller = reply.attach_caller();
+                    caller.set_deadline(deadline.earliest());
+                    if let Some(kept) = kept_caller.take() {
+                        *kept = Some(caller);
+                    }
                 }
             });
 

@@ -12,6 +12,7 @@ use super::locator::{Location, Locator, Need};
 use super::reference::{Ref, Referable};
 use super::router::Router;
 use crate::error::CallError;
+use crate::interface::Referent;
 use crate::life::cell::AnyCell;
 use crate::message::erased::ActorType;
 use crate::node::Node;
@@ -172,8 +173,8 @@ impl Node {
     ///
     /// It stays valid when a supervisor restarts that actor. Calls wait for the next instance, and casts are queued for it.
     #[must_use]
-    pub fn get<A: Referable>(&self, name: &str) -> Ref<A> {
-        Ref::from_address(self.local_names(ActorType::of::<A>()).address(name))
+    pub fn get<A: ?Sized + Referent<Actor: Referable>>(&self, name: &str) -> Ref<A> {
+        Ref::from_address(self.local_names(ActorType::of::<A::Actor>()).address(name))
     }
 
     fn local_names(&self, actor: &'static ActorType) -> AddressSpace {
@@ -200,10 +201,10 @@ impl LocalLocator {
     fn find(&self, key: &str) -> Result<Option<Location>, RefError> {
         let Some(pid) = self.instances.current(&self.node, key)? else { return Ok(None) };
         let cell = self.node.cell_of(&pid).and_then(AnyCell::into_record);
-        if let Some(other) = cell.map(|cell| cell.actor_type()).filter(|it| it.id != self.actor.id)
+        if let Some(cell) = cell
+            && !cell.actor_type().accepts(self.actor)
         {
-            let (found, wanted) = ((other.name)(), (self.actor.name)());
-            return Err(RefError::Mismatch(format!("{pid} is a `{found}`, not a `{wanted}`")));
+            return Err(RefError::Mismatch(self.actor.mismatch(cell.core())));
         }
         Ok(Some(Location { pid, has_started: true, version: 0, until: None }))
     }

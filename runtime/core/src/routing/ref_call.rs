@@ -25,6 +25,8 @@ use super::relay::HostRequest;
 use super::router::{Instance, Mode, Router};
 use crate::actor::Actor;
 use crate::error::CallError;
+use crate::interface::adapter::Adapter;
+use crate::life::arrival::NO_SUCH_METHOD;
 use crate::life::awaiting::{Awaited, Callee, Waiting};
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::core::Core;
@@ -41,6 +43,10 @@ use crate::remote::pause::ReceiverKey;
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
 /// over from one that has failed.
 pub const REF_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
+/// A detour stores the call, which is not possible for that of an interface. Without it, a reminder could take effect twice.
+const NO_DETOUR: &str =
+    "a reminder must call one of the durable actor's own methods, not one of an interface";
 
 /// A call through a [`Ref`](crate::Ref) that has not been sent yet. Await it to get the reply, or a [`RefError`].
 ///
@@ -128,6 +134,10 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             }
         }
 
+        if A::PROXY_FOR.is_some() && target.detour().is_some() {
+            return Err(RefError::BadAddress(NO_DETOUR.to_owned()));
+        }
+
         let watch = (!target.has_deadline()).then(Box::default);
         let mut call = TypedCall {
             message: Typed::<A>::new(message),
@@ -164,7 +174,8 @@ trait AnyCall: Send {
     /// Moves the message into the mailbox. It comes back through the slot if the actor does not handle it.
     fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration);
 
-    fn put_back(&mut self, message: &mut dyn Any);
+    /// `adapter` is set if the message was wrapped for the actor that has given it back.
+    fn put_back(&mut self, message: &mut dyn Any, adapter: Option<&dyn Adapter>);
 
     /// If this fails, nothing was sent.
     fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError>;
@@ -221,6 +232,12 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         }
         if self.outlasts_overload() {
             self.pending = Some(PendingCall::local_exempt(to, &mut self.message, answer, timeout));
+        } else if const { A::PROXY_FOR.is_some() }
+            && let Some(adapter) = to.actor_type().adapter_for(ActorType::of::<A>())
+        {
+            let caller = self.detached.as_mut().map(|detached| &mut detached.caller);
+            self.pending =
+                Some(PendingCall::adapted(to, adapter, &mut self.message, answer, timeout, caller));
         } else if let Some(cell) = ActorCell::<A>::downcast(to) {
             let caller = self.detached.as_mut().map(|detached| &mut detached.caller);
             self.pending =
@@ -228,8 +245,11 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         }
     }
 
-    fn put_back(&mut self, message: &mut dyn Any) {
-        self.message = Typed::new(Typed::<A>::take_from(message));
+    fn put_back(&mut self, message: &mut dyn Any, adapter: Option<&dyn Adapter>) {
+        match adapter {
+            Some(adapter) => adapter.restore(message, &mut self.message),
+            None => self.message = Typed::new(Typed::<A>::take_from(message)),
+        }
     }
 
     fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError> {
@@ -270,20 +290,32 @@ async fn follow(
     counted_as: Option<u16>,
 ) -> Result<(), RefError> {
     let called = call.message().called();
-    let method = counted_as.map_or(called, |index| called.with_index(index.into()));
-    let router = target.router(call.message().actor_type()).inspect_err(|error| {
+    let actor = call.message().actor_type();
+    let mut method = counted_as.map_or(called, |index| called.with_index(index.into()));
+    let router = target.router(actor).inspect_err(|error| {
         if let Some(node) = target.node() {
             method.report_failure(node, target, Failure { kind: error.kind(), why: error });
         }
     })?;
+    if let Some(listed) = router.context.actor.implementation_of(actor) {
+        method = method.of_implementer(router.context.actor, listed.first);
+    }
+
     let sample = method.sample(&router.context.timings);
     let mut outcome = Outcome { router, method, sample, is_known: false };
     let find_max = if target.has_deadline() { timeout } else { timeout.min(REF_TIMEOUT_DEFAULT) };
-    let answer = match &router.mode {
+    let mut answer = match &router.mode {
         Mode::Successive => send(router, call, called, timeout, find_max).await,
         Mode::Pool(pool) => Box::pin(pooled::send(router, pool, call, timeout)).await,
         Mode::Fixed(fixed) => send_once(&fixed.instance, call, timeout).await,
     };
+    if let Err(RefError::Call(CallError::BadMessage(why))) = &mut answer
+        && actor.is_proxy()
+        && why.ends_with(NO_SUCH_METHOD)
+    {
+        *why = format!("{why}: it must implement `{}` as this build declares it", (actor.name)());
+    }
+
     outcome.is_known = true;
     match &answer {
         Ok(()) => {}
@@ -351,6 +383,9 @@ async fn send(
         };
         if let Some(answer) = attempt(&instance, call, left, hold).await {
             return Ok(answer?);
+        }
+        if call.message().actor_type().is_proxy() {
+            instance.check_type(call.message()).map_err(RefError::Mismatch)?;
         }
         refuse_if_ancestor(router, Some(instance.pid()))?;
         let _ = Box::pin(timeout_at(found_by, router.on_refused(instance.pid(), &mut retry))).await;
@@ -448,7 +483,8 @@ async fn attempt(
         return Some(answer);
     }
     let Some(mut message) = slot?.take() else { return Some(answer) };
-    call.put_back(&mut *message);
+    let Instance::Local(cell) = to else { unreachable!("only a local call has a slot") };
+    call.put_back(&mut *message, cell.actor_type().adapter_for(call.message().actor_type()));
     None
 }
 

@@ -12,12 +12,14 @@ use super::address::{Address, Space, bad_address};
 use super::detour::Detour;
 use super::error::RefError;
 use super::fixed::Lifetime;
+use super::into_ref::IntoRef;
 use super::locator::Namespace;
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
 use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
+use crate::interface::{Referent, expected_type};
 use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::call::DecodeReply;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
@@ -75,6 +77,12 @@ use crate::remote::reserved_refs;
 /// other, both wait out their `shutdown` time, and their callers get `Down`. In a move or passivation, a call from
 /// `terminate` whose callee has not started fails with `Unavailable` after half of the time that is left.
 ///
+/// # Interfaces
+///
+/// A `Ref<dyn Trait>` addresses any actor that implements a trait with [`#[actor]`](macro@crate::actor#interfaces). Get one from
+/// [`Ref::to`], or pass `dyn Trait` as the type of a lookup. One that was looked up or decoded has a queue of its own, so its
+/// queued casts are not ordered with messages through the `Ref` of the actor's type, or through a conversion of that.
+///
 /// # Queued casts
 ///
 /// Casts for a supervised child stay on their sender's node until an instance has finished `init`. They do not expire
@@ -89,8 +97,8 @@ use crate::remote::reserved_refs;
 ///
 #[cfg_attr(not(doctest), doc = include_str!("../examples/ref.md"))]
 #[doc(alias("EntityRef", "GrainReference", "virtual actor"))]
-pub struct Ref<A: Referable> {
-    methods: A::RefMethods,
+pub struct Ref<A: ?Sized + Referent<Actor: Referable>> {
+    methods: <A::Actor as Referable>::RefMethods,
 }
 
 /// An actor type that can have a [`Ref`]. `#[actor]` implements this trait.
@@ -235,6 +243,19 @@ impl Target {
         A::waiting(CastTo::of_ref(self))
     }
 
+    /// Looks up the current instance.
+    ///
+    /// # Errors
+    /// See [`Ref::pid`].
+    pub async fn pid<A: Actor>(&self) -> Result<Pid<A>, RefError> {
+        let router = self.router(ActorType::of::<A>())?;
+        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.look_up());
+        found
+            .await
+            .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
+            .map(Instance::typed)
+    }
+
     pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
         let router = self.router(ActorType::of::<A>()).map_err(|error| bad_address(&error))?;
         router.cast_wait(&mut Typed::<A>::new(message)).await
@@ -293,7 +314,7 @@ impl Target {
                     Lifetime::Independent,
                 ));
             }
-            let locator = node.registry()?.locator(node, &namespace, A::NAME)?;
+            let locator = node.registry()?.locator(node, &namespace, expected_type::<A>())?;
             Some(node.address_space::<A>(namespace.clone(), || locator).address(&key))
         });
         Self(bound.map_or_else(|| Place::Unbound(Arc::new((space, key))), Place::Bound))
@@ -301,10 +322,25 @@ impl Target {
 }
 
 impl<A: Referable> Ref<A> {
-    /// Returns a `Ref` to one instance.
+    /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary. For a process
+    /// group, this picks a member.
+    /// The `Ref` of an interface has this method too, and returns an [`AnyPid`].
+    ///
+    /// # Errors
+    /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
+    pub async fn pid(&self) -> Result<Pid<A>, RefError> {
+        self.target().pid().await
+    }
+}
+
+impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
+    /// Converts a [`Pid`] to a `Ref`, or either of them to the `Ref` of one of the actor's interfaces.
+    ///
+    /// The result has the same address, so one that is made from a pid does not follow restarts. Its messages stay in order with
+    /// those through the source.
     #[must_use]
-    pub fn to(pid: Pid<A>) -> Self {
-        Self::of(Target::of_pid(ActorType::of::<A>(), pid.any()))
+    pub fn to(address: impl IntoRef<A>) -> Self {
+        IntoRef::to_ref(&address)
     }
 
     /// Wraps an address in a `Ref`, which has the actor's methods.
@@ -325,7 +361,7 @@ impl<A: Referable> Ref<A> {
     #[must_use]
     pub fn without_deadline(this: Self) -> Option<Self> {
         let Place::Bound(address) = &this.target().0 else { return Some(this) };
-        let Ok(router) = address.router(ActorType::of::<A>()) else { return Some(this) };
+        let Ok(router) = address.router(ActorType::of::<A::Actor>()) else { return Some(this) };
         let has_host = router.context.locator.has_candidates(&router.key);
         has_host.then(|| Self::of(Target(Place::WithoutDeadline(address.clone()))))
     }
@@ -336,20 +372,6 @@ impl<A: Referable> Ref<A> {
     pub fn with_detour(this: &Self, detour: Weak<dyn Detour>) -> Self {
         let target = this.target().clone();
         Self::of(Target(Place::Diverted(Arc::new(Diverted { target, detour }))))
-    }
-
-    /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary. For a process
-    /// group, this picks a member.
-    ///
-    /// # Errors
-    /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
-    pub async fn pid(&self) -> Result<Pid<A>, RefError> {
-        let router = self.target().router(ActorType::of::<A>())?;
-        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.look_up());
-        found
-            .await
-            .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
-            .map(Instance::typed)
     }
 
     /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
@@ -366,8 +388,8 @@ impl<A: Referable> Ref<A> {
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
     #[doc(alias = "backpressure")]
-    pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        self.target().cast_wait::<A>(message).await
+    pub async fn cast_wait(&self, message: <A::Actor as Actor>::Message) -> Result<(), CastError> {
+        self.target().cast_wait::<A::Actor>(message).await
     }
 
     /// Returns the same address for use from `node`.
@@ -377,11 +399,11 @@ impl<A: Referable> Ref<A> {
     #[must_use]
     pub fn bind(&self, node: &Node) -> Self
     where
-        A: Addressable,
+        A::Actor: Addressable,
     {
         let Some(Parts { namespace, key }) = self.target().portable() else { return self.clone() };
         let parts = Parts { namespace, key: key.to_owned() };
-        Self::of(Target::on::<A>(Some(node), parts))
+        Self::of(Target::on::<A::Actor>(Some(node), parts))
     }
 
     pub(crate) fn of(target: Target) -> Self {
@@ -393,47 +415,47 @@ impl<A: Referable> Ref<A> {
     }
 }
 
-impl<A: Referable> Deref for Ref<A> {
-    type Target = A::RefMethods;
+impl<A: ?Sized + Referent<Actor: Referable>> Deref for Ref<A> {
+    type Target = <A::Actor as Referable>::RefMethods;
 
-    fn deref(&self) -> &A::RefMethods {
+    fn deref(&self) -> &<A::Actor as Referable>::RefMethods {
         &self.methods
     }
 }
 
-impl<A: Referable> Clone for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> Clone for Ref<A> {
     fn clone(&self) -> Self {
         Self::of(self.target().clone())
     }
 }
 
-impl<A: Referable> PartialEq for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> PartialEq for Ref<A> {
     fn eq(&self, other: &Self) -> bool {
         self.target().parts() == other.target().parts()
     }
 }
 
-impl<A: Referable> Eq for Ref<A> {}
+impl<A: ?Sized + Referent<Actor: Referable>> Eq for Ref<A> {}
 
-impl<A: Referable> Ord for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> Ord for Ref<A> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.target().parts().cmp(&other.target().parts())
     }
 }
 
-impl<A: Referable> PartialOrd for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> PartialOrd for Ref<A> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<A: Referable> Hash for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> Hash for Ref<A> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.target().parts().hash(state);
     }
 }
 
-impl<A: Addressable> Serialize for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Addressable>> Serialize for Ref<A> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.target().serialize(serializer)
     }
@@ -453,10 +475,10 @@ impl Serialize for Target {
     }
 }
 
-impl<'de, A: Addressable> Deserialize<'de> for Ref<A> {
+impl<'de, A: ?Sized + Referent<Actor: Addressable>> Deserialize<'de> for Ref<A> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let parts = Parts::deserialize(deserializer)?;
-        Ok(Self::of(Target::on::<A>(decoding_node().as_ref(), parts)))
+        Ok(Self::of(Target::on::<A::Actor>(decoding_node().as_ref(), parts)))
     }
 }
 
@@ -471,13 +493,13 @@ impl fmt::Display for Target {
 }
 
 /// Prints `kind/key` for a keyed actor, and otherwise the name, the group, the pid or the id of the child.
-impl<A: Referable> fmt::Display for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> fmt::Display for Ref<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.target().fmt(f)
     }
 }
 
-impl<A: Referable> fmt::Debug for Ref<A> {
+impl<A: ?Sized + Referent<Actor: Referable>> fmt::Debug for Ref<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ref({self})")
     }

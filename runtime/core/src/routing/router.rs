@@ -99,7 +99,7 @@ pub(super) enum Instance {
 impl Instance {
     pub(super) fn of(node: &Node, actor: &ActorType, pid: &AnyPid) -> Self {
         let cell = node.cell_of(pid).and_then(AnyCell::into_record);
-        match cell.filter(|cell| cell.actor_type().id == actor.id) {
+        match cell.filter(|cell| cell.actor_type().accepts(actor)) {
             Some(cell) => Self::Local(cell),
             None => Self::Remote(node.bind(pid)),
         }
@@ -110,8 +110,7 @@ impl Instance {
         if let Self::Remote(pid) = self
             && let Some(cell) = pid.home().local_cell(pid.serial())
         {
-            let (found, wanted) = (cell.core().type_name(), (message.actor_type().name)());
-            return Err(format!("{pid} is a `{found}`, not a `{wanted}`"));
+            return Err(message.actor_type().mismatch(cell.core()));
         }
         Ok(())
     }
@@ -459,7 +458,7 @@ impl Router {
         let full = || {
             let Instance::Local(cell) = self.target()? else { return None };
             let Fill { len, capacity, .. } = cell.fill();
-            let refuses = matches!(self.context.actor.overflow, Overflow::Refuse | Overflow::Wait);
+            let refuses = matches!(cell.actor_type().overflow, Overflow::Refuse | Overflow::Wait);
             (refuses && len >= capacity).then_some(cell as _)
         };
         let room = pin!(first(share.wait_for_room(), extra_room));
@@ -512,6 +511,10 @@ impl Router {
             Instance::Remote(any) if !any.is_local() => any,
             // The actor has another type.
             Instance::Remote(any) if self.context.node.is_alive(any) => {
+                if message.actor_type().is_proxy() {
+                    to.check_type(message)
+                        .map_err(|why| Unsent::Invalid(CastError::BadMessage(why)))?;
+                }
                 return Err(Unsent::Invalid(CastError::NoProc));
             }
             Instance::Remote(_) => return Err(Unsent::Closed),

@@ -221,11 +221,13 @@ fn methods_of_implementers(proxy: &Actor) -> TokenStream {
         if let Kind::Call(reply) = &method.kind {
             let head = quote!(#head -> Self::Call<#reply>);
             let decode = codec::reply_decoder(proxy, method, reply);
+            let build =
+                if method.function.item().is_some() { quote!(stream) } else { quote!(call) };
             declared.push(quote!(#(#docs)* #head;));
             by_pid.push(
                 quote!(#head { #rt::Call::new(self, #decode, |__starlings_reply| #wrapped) }),
             );
-            by_ref.push(quote!(#head { #target.call(#decode, |__starlings_reply| #message) }));
+            by_ref.push(quote!(#head { #target.#build(#decode, |__starlings_reply| #message) }));
         } else {
             let head = quote!(#head -> ::core::result::Result<(), #rt::CastError>);
             declared.push(quote!(#(#docs)* #head;));

@@ -11,6 +11,7 @@ use crate::life::activity::Activity;
 use crate::life::awaiting::{Awaited, Callee, Note, Waiting, WakeBy};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::Core;
+use crate::message::erased::ActorType;
 use crate::message::mailbox::AnyMailbox;
 use crate::node::Node;
 use crate::node::problems::Problem;
@@ -104,6 +105,11 @@ impl CalledMethod {
     #[inline]
     pub(crate) fn of<A: Actor>(message: &A::Message) -> Self {
         Self { timings: Node::timings_of::<A>, index: A::method_index(message) }
+    }
+
+    /// The same method of an interface, as a method of an actor type in which that interface begins at `first`.
+    pub(crate) const fn of_implementer(self, actor: &ActorType, first: usize) -> Self {
+        Self { timings: actor.timings, index: first + self.index }
     }
 
     /// Another method of the same actor type.
