@@ -137,6 +137,10 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         self.is_driven
     }
 
+    pub(crate) fn callers(&self) -> impl Iterator<Item = &W> {
+        self.callers.iter().map(|caller| &caller.item)
+    }
+
     pub(crate) fn queued(&self) -> usize {
         self.returned.len() + self.queue.len()
     }

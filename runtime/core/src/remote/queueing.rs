@@ -5,11 +5,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::error::{CallError, CastError};
+use crate::node::problems::Loss;
 use crate::panics::wake;
 use crate::remote::carrier::{LaneKey, OutletError};
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Accepted, Peer};
+use crate::remote::reserved_refs::refusal;
 use crate::remote::route::{Deferred, KEPT_ENVELOPE_BYTES_MAX, Route, State};
 use crate::remote::send_options::{Class, SendOptions, Timeout};
 use crate::remote::send_queue::Entry;
@@ -21,6 +23,7 @@ impl Peer {
         self: &Arc<Self>,
         options: SendOptions,
         envelope: Vec<u8>,
+        has_reserved_ref: bool,
     ) -> Result<Accepted, CastError> {
         let peer = &self.instance().node;
         let no_connection = || CastError::NoConnection(peer.clone());
@@ -35,8 +38,14 @@ impl Peer {
 
         // The limits count lengths, so spare capacity is released.
         let envelope = envelope.into_boxed_slice().into();
-        let entry = Entry { options, envelope, since: Instant::now() };
+        let entry = Entry { options, envelope, since: Instant::now(), has_reserved_ref };
         self.change_route(|route| {
+            if has_reserved_ref
+                && route.session().is_some_and(|session| !session.schemas.reports_starts)
+            {
+                return Err(CastError::BadMessage(refusal(self).to_string()));
+            }
+
             match route.state {
                 State::Down if options.dials => {
                     route.state = State::Connecting(node.dial(self).ok_or_else(no_connection)?);
@@ -151,14 +160,22 @@ impl Peer {
 
     fn perform(self: &Arc<Self>, deferred: Vec<Deferred>) {
         let Some(node) = self.owner() else { return };
+        let fail = |call, error| {
+            let Some(slot) = self.take_slot(call) else { return };
+            if let Some(caller) = slot.fill(Source { node: &node, from: self }, Err(error)) {
+                wake(caller);
+            }
+        };
+
         for work in deferred {
             match work {
-                Deferred::Refuse(call) => {
-                    let Some(slot) = self.take_slot(call) else { continue };
-                    let source = Source { node: &node, from: self };
-                    if let Some(caller) = slot.fill(source, Err(CallError::Overloaded)) {
-                        wake(caller);
-                    }
+                Deferred::Refuse(call) => fail(call, CallError::Overloaded),
+                Deferred::Unreadable(Class::Request { call, .. }) => {
+                    fail(call, CallError::BadMessage(refusal(self).to_string()));
+                }
+                Deferred::Unreadable(_) => {
+                    let peer = self.instance().node.as_str();
+                    node.report_problem(Loss::BadMessage.problem(peer, &refusal(self)));
                 }
                 Deferred::Close(stream) => self.sources.close(stream),
             }

@@ -50,7 +50,7 @@ impl Detector {
         checked.map_err(|refused| CastError::BadMessage(refused.to_string()))
     }
 
-    fn has_found(&self) -> bool {
+    pub(super) fn has_found(&self) -> bool {
         ENCODED_COUNT.get() != self.count_before
     }
 }
@@ -75,7 +75,7 @@ pub(super) fn encode_without(
     Ok(())
 }
 
-fn refusal(reader: &Peer) -> Refused {
+pub(super) fn refusal(reader: &Peer) -> Refused {
     Refused::new(format_args!(
         "{} runs Starlings 0.1.4, which cannot use a `Ref` to a pid or to a process group: upgrade that node, or send the \
          pid or the name of the group",

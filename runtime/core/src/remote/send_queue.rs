@@ -67,6 +67,8 @@ pub(super) struct Entry {
     pub(super) options: SendOptions,
     pub(super) envelope: Bytes,
     pub(super) since: Instant,
+    /// See [`reserved_refs`](super::reserved_refs).
+    pub(super) has_reserved_ref: bool,
 }
 
 #[derive(Default)]

@@ -61,6 +61,8 @@ impl Router {
             }
 
             let (caller, admitted) = oneshot::channel();
+            // This lists the router, so that a drain waits for the call.
+            self.casting();
             route.wait(Caller::Sent(caller), Caller::is_closed);
             self.drive(route);
             admitted

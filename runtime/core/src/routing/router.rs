@@ -651,9 +651,13 @@ impl Router {
         self.route.lock().queued()
     }
 
-    /// How many casts are queued for an address that some node can host.
+    /// How many casts and sent calls are queued for an address that some node can host.
     pub(super) fn deliverable(&self) -> usize {
-        let queued = self.route.lock().queued();
+        let is_sent = |caller: &&Caller| matches!(caller, Caller::Sent(_)) && !caller.is_closed();
+        let route = self.route.lock();
+        let queued = route.queued() + route.callers().filter(is_sent).count();
+        drop(route);
+
         if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
     }
 

@@ -1,9 +1,12 @@
 //! `Ref`s to one instance, between two nodes.
 
+use std::sync::Arc;
+
 use starlings_runtime::{Cx, ExitReason, Items, Ref, SendItemError, actor};
 
 use crate::bridge::Bridge;
 use crate::fixture::{node, node_with};
+use crate::named::Hanging;
 
 struct Holder;
 
@@ -15,6 +18,9 @@ impl Holder {
 
     #[cast]
     fn keep(&self, _other: Option<Ref<Self>>) {}
+
+    #[call]
+    fn accept(&self, _other: Ref<Self>) {}
 
     #[call]
     fn own(&self, cx: &mut Cx<Self>) -> Ref<Self> {
@@ -55,4 +61,18 @@ async fn a_remote_actor_stops_with_its_last_ref_which_cannot_be_sent() {
     let down = a.monitor(&other.pid().await.unwrap());
     drop(owner);
     assert_eq!(down.await.reason, ExitReason::Shutdown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ref_that_waits_for_a_session_is_not_sent_to_the_previous_release() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    assert!(a.set_carrier(Arc::new(Hanging)));
+    let pid = b.spawn::<Holder>(None).await.unwrap();
+    let holder: Ref<Holder> = Ref::to(a.pid::<Holder>(pid.any()));
+    holder.keep(Some(holder.clone())).unwrap();
+    let call = holder.accept(holder.clone()).send();
+
+    let _bridge = Bridge::without(".starts", &a, &b);
+    assert!(call.await.unwrap_err().to_string().contains("upgrade that node"));
+    assert!(a.problems().iter().any(|problem| problem.about == "b@h"));
 }

@@ -191,7 +191,7 @@ fn a_rollback_leaves_no_state_no_message_and_no_side_effect() {
         let mut letters = node.dead_letters();
         busy.work_unasked(Ending::Err)?;
         assert_eq!(letters.recv().await?.method, "work_unasked");
-        assert_eq!(problems(&node, "RolledBack"), 7);
+        assert_eq!(problems(&node, "RolledBack"), 10);
         busy.work(Ending::Ok).await??;
         check_commits(&node, 2).await?;
         // The tasks of the rollbacks do not keep the actor busy.
