@@ -1,11 +1,13 @@
 //! The kinds of address, and how the worker is started behind each.
 
+use starlings::groups::Pick;
 use starlings::prelude::*;
 use starlings::supervision::{Backoff, Shutdown};
 use starlings_fixtures::{DEADLINE, ms, secs, supervise};
 
 use crate::case::{Case, Nodes};
 use crate::events::Event;
+use crate::interface::Interface;
 use crate::worker::Worker;
 
 /// The worker's name, child id, kind and key.
@@ -21,6 +23,9 @@ pub(crate) enum Address {
     OwnedChild,
     ClusterName,
     Key,
+    RefToPid,
+    /// A process group with one member. In a move, a second joins and the first drains.
+    Group,
 }
 
 /// A worker that has been started on the home node.
@@ -40,6 +45,7 @@ pub(crate) struct Route {
 pub(crate) enum Target {
     Pid(Pid<Worker>),
     Ref(Ref<Worker>),
+    Interface(Interface),
 }
 
 /// Evaluates an expression with the pid or the `Ref` of a [`Target`], whose methods have the same names.
@@ -48,6 +54,7 @@ macro_rules! through {
         match $target {
             $crate::addresses::Target::Pid($worker) => $body,
             $crate::addresses::Target::Ref($worker) => $body,
+            $crate::addresses::Target::Interface($worker) => $body,
         }
     };
 }
@@ -62,19 +69,43 @@ impl Address {
         Self::OwnedChild,
         Self::ClusterName,
         Self::Key,
+        Self::RefToPid,
+        Self::Group,
     ];
 
     pub(crate) fn node_names(self) -> &'static [&'static str] {
         match self {
             Self::LocalName | Self::Child | Self::OwnedChild => &["home"],
-            Self::Pid | Self::PlacedChild => &["home", "other"],
+            Self::Pid | Self::RefToPid | Self::Group | Self::PlacedChild => &["home", "other"],
             Self::ClusterName | Self::Key => &["home", "other", "third"],
         }
+    }
+
+    /// Whether the address ends with its first instance.
+    pub(crate) fn is_fixed(self) -> bool {
+        matches!(self, Self::Pid | Self::RefToPid)
     }
 
     /// Whether an instance passes its mailbox on to the next one, which may run on another node.
     pub(crate) fn passes_mailbox_on(self) -> bool {
         matches!(self, Self::ClusterName | Self::Key)
+    }
+}
+
+impl Route {
+    /// The same address as an interface. Its messages stay in order with those of this route.
+    pub(crate) fn converted(&self) -> Interface {
+        match &self.to {
+            Target::Pid(pid) => Interface(Ref::to(pid)),
+            Target::Ref(worker) => Interface(Ref::to(worker)),
+            Target::Interface(interface) => interface.clone(),
+        }
+    }
+
+    /// The route of a node that has received the interface in a message, and does not know the actor's type.
+    pub(crate) fn received(&self) -> Self {
+        let to = Target::Interface(Interface(self.converted().0.bind(&self.from)));
+        Self { from: self.from.clone(), to }
     }
 }
 
@@ -91,6 +122,20 @@ impl Deployment {
                     to: Target::Pid(from.pid(pid.any())),
                 };
                 Self { routes: nodes.0.iter().map(route).collect(), supervisor: None }
+            }
+            Address::RefToPid => {
+                let owner =
+                    home.spawn::<Worker>(()).timeout(DEADLINE).stop_on_drop().await.unwrap();
+                let pid = nodes.other().pid::<Worker>(owner.pid().await.unwrap().any());
+                let routes = vec![route(home, owner), route(nodes.other(), Ref::to(pid))];
+                Self { routes, supervisor: None }
+            }
+            Address::Group => {
+                let routes = nodes
+                    .0
+                    .iter()
+                    .map(|from| route(from, from.groups().get(NAME, Pick::LeastBusy)));
+                Self::supervised(case, home, movable(case), routes.collect()).await
             }
             Address::LocalName => {
                 let routes = vec![route(home, home.get(NAME))];
@@ -127,6 +172,7 @@ impl Deployment {
         match &self.routes[0].to {
             Target::Pid(pid) => pid.clone(),
             Target::Ref(worker) => worker.pid().await.unwrap(),
+            Target::Interface(_) => unreachable!("only senders convert their routes"),
         }
     }
 
@@ -139,7 +185,7 @@ impl Deployment {
     }
 }
 
-/// Lets a further node run the singleton or the key.
+/// Lets a further node run the singleton, the key or a member.
 pub(crate) async fn add_standby(case: Case, node: &Node) {
     supervise(node, movable(case)).await;
 }
@@ -149,6 +195,8 @@ fn movable(case: Case) -> ChildSpec {
         // A single shard is never rebalanced, so the key moves only when an event moves it.
         let limit = case.clock.step_limit();
         Keyed::<Worker>::by(|_| ()).shards(1).start_timeout(limit).shutdown(limit).into_child(NAME)
+    } else if case.address == Address::Group {
+        with_options(case, spec::<Worker>(())).group(NAME)
     } else {
         with_options(case, spec::<Worker>(())).cluster_name(NAME)
     }

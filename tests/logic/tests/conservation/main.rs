@@ -13,6 +13,7 @@
 mod addresses;
 mod case;
 mod events;
+mod interface;
 mod ledger;
 mod pressure;
 mod random;

@@ -10,6 +10,7 @@ use starlings_fixtures::ms;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::interface::Work;
 use crate::ledger::Ledger;
 
 /// The number of items in a stream.
@@ -58,7 +59,7 @@ impl Shared {
 }
 
 // The senders' rounds cannot fill this capacity, so only a `Pressure` excuses a refusal by the mailbox.
-#[actor(name = "conservation.worker", capacity = 512)]
+#[actor(name = "conservation.worker", capacity = 512, implements(Work))]
 impl Worker {
     async fn init(#[local] shared: Shared, cx: &mut Cx<Self>) -> Result<Self, &'static str> {
         // Messages can arrive during a start that takes time.
@@ -78,18 +79,18 @@ impl Worker {
     }
 
     #[cast]
-    async fn note(&self, id: usize, _padding: String, cx: &mut Cx<Self>) {
+    pub(crate) async fn note(&self, id: usize, _padding: String, cx: &mut Cx<Self>) {
         self.work(id, cx).await;
     }
 
     #[call]
-    async fn echo(&self, id: usize, _padding: String, cx: &mut Cx<Self>) -> usize {
+    pub(crate) async fn echo(&self, id: usize, _padding: String, cx: &mut Cx<Self>) -> usize {
         self.work(id, cx).await;
         id
     }
 
     #[call(stream)]
-    async fn count_from(
+    pub(crate) async fn count_from(
         &self,
         id: usize,
         _padding: String,
