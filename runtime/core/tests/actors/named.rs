@@ -68,7 +68,7 @@ async fn answers_of_several_nodes_come_in_the_order_asked() {
 
 /// Never connects to a node, and never reports a failure either.
 #[derive(Debug)]
-pub(crate) pub(crate) struct Hanging;
+pub(crate) struct Hanging;
 
 impl Carrier for Hanging {
     fn connect(
