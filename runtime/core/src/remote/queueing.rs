@@ -41,7 +41,7 @@ impl Peer {
         let entry = Entry { options, envelope, since: Instant::now(), has_reserved_ref };
         self.change_route(|route| {
             if has_reserved_ref
-                && route.session().is_some_and(|session| !session.schemas.reports_starts)
+                && route.session().is_some_and(|session| !session.schemas.knows_extended_headers)
             {
                 return Err(CastError::BadMessage(refusal(self).to_string()));
             }

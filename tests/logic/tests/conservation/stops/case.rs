@@ -14,6 +14,9 @@ pub(super) const LAST_STAGE: usize = 2;
 /// The stage that hangs, if the load says so.
 pub(super) const HANGING_STAGE: usize = 0;
 
+/// How long an idle owner stays active before its stop begins.
+pub(super) const IDLE_TIME: Duration = secs(1);
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Case {
     pub(super) stop: Stop,
@@ -28,7 +31,7 @@ pub(super) struct Case {
     pub(super) has_idle_streams: bool,
     /// Periodic timers send casts, so often that some stage is always in a handler.
     pub(super) has_timers: bool,
-    /// A call is under way, whose task outlasts the items and then calls the last stage.
+    /// A call is under way, whose task outlasts the items and then calls the last stage, unless that stage has the call.
     pub(super) has_request: bool,
 }
 
@@ -52,6 +55,10 @@ pub(super) enum Stop {
 pub(super) enum Load {
     None,
     Finite,
+    /// Finite work, whose last steps leave items in a `cx.stream`. Each stage also reads a periodic stream.
+    Backlogs,
+    /// Finite work for a last stage that crashes during the stop, and backs off while its `Ref` holds the items.
+    Restart,
     /// Finite work, for which the stop has only one second.
     Hurried,
     EndlessMessages,
@@ -75,10 +82,12 @@ impl Stop {
 
     pub(super) fn other_loads(self) -> &'static [Load] {
         if self == Self::IdleOwner {
-            return &[Load::None, Load::HangingTerminate];
+            return &[Load::None, Load::Backlogs, Load::Restart, Load::HangingTerminate];
         }
         &[
             Load::None,
+            Load::Backlogs,
+            Load::Restart,
             Load::Hurried,
             Load::EndlessMessages,
             Load::EndlessStreams,
@@ -96,6 +105,12 @@ impl Stop {
     }
 }
 
+impl Load {
+    pub(super) fn is_finite(self) -> bool {
+        matches!(self, Self::None | Self::Finite | Self::Backlogs | Self::Restart)
+    }
+}
+
 impl Case {
     pub(super) fn new(stop: Stop, address: Address, load: Load, clock: Clock, seed: u64) -> Self {
         let mut random =
@@ -108,9 +123,11 @@ impl Case {
             first_to_start: random.pick(&[0, 1, LAST_STAGE]),
             head_start: ms(random.pick(&[0, 0, 1, 20])),
             has_helpers: random.below(2) == 0,
-            // An actor that owes a reply is not passivated.
-            has_idle_streams: random.below(2) == 0 && stop != Stop::IdleOwner,
-            has_timers: random.below(2) == 0,
+            // An actor that owes a reply is not passivated, and a stream that it reads may feed one that it serves.
+            has_idle_streams: random.below(2) == 0
+                && stop != Stop::IdleOwner
+                && load != Load::Backlogs,
+            has_timers: random.below(2) == 0 && !matches!(load, Load::Backlogs | Load::Restart),
             has_request: random.below(2) == 0 && load == Load::Finite,
         }
     }
@@ -136,6 +153,14 @@ impl Case {
     /// Whether the stop waits for the stages' mailboxes.
     pub(super) fn drains(self) -> bool {
         self.has_owner() || !matches!(self.stop, Stop::Supervisor | Stop::NodeWithoutDrain)
+    }
+
+    pub(super) fn crashes(self, stage: usize) -> bool {
+        let is_awaited = self.drains() && self.stop != Stop::Actor && !self.has_successors();
+        stage == LAST_STAGE
+            && self.load == Load::Restart
+            && self.address != Address::Pid
+            && is_awaited
     }
 
     pub(super) fn hangs(self, stage: usize) -> bool {
