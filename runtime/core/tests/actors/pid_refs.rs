@@ -66,7 +66,7 @@ async fn a_remote_actor_stops_with_its_last_ref_which_cannot_be_sent() {
 #[tokio::test(start_paused = true)]
 async fn a_ref_that_waits_for_a_session_is_not_sent_to_the_previous_release() {
     let (a, b) = (node("a@h"), node("b@h"));
-    assert!(a.set_carrier(Arc::new(Hanging)));
+    a.set_carrier(Arc::new(Hanging));
     let pid = b.spawn::<Holder>(None).await.unwrap();
     let holder: Ref<Holder> = Ref::to(a.pid::<Holder>(pid.any()));
     holder.keep(Some(holder.clone())).unwrap();
