@@ -21,16 +21,17 @@ use crate::actor::{Actor, Remote};
 
 /// The type that a [`Ref`](crate::Ref) refers to: an actor type, or `dyn Trait` for a trait with `#[actor]`.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is neither an actor nor an interface",
-    note = "put `#[actor]` on the impl block of the type, or on the trait"
+    message = "`{Self}` is not an interface",
+    note = "put `#[actor]` on the trait"
 )]
 pub trait Referent {
     /// The actor type itself. For an interface, it is a generated type that has the interface's messages.
-    type Actor: Actor;
+    type Actor;
 }
 
+// With the bound `Actor`, the compiler could not prove that a generic actor which holds a `Ref<Self>` is `Send`.
 #[diagnostic::do_not_recommend]
-impl<A: Actor> Referent for A {
+impl<A> Referent for A {
     type Actor = A;
 }
 
@@ -43,7 +44,7 @@ impl<A: Actor> Referent for A {
     note = "name the trait on the impl block that has `init`, as in `#[actor(implements(Member))]`"
 )]
 #[doc(alias("interface", "protocol", "Handler"))]
-pub trait Implements<I: ?Sized + Referent>: Actor {
+pub trait Implements<I: ?Sized + Referent<Actor: Actor>>: Actor {
     /// Converts a message of the interface to one of the actor.
     fn wrap(message: <I::Actor as Actor>::Message) -> Self::Message;
 

@@ -31,6 +31,16 @@ impl Member for Socket {
     }
 }
 
+/// A generic actor may hold a `Ref` of its own type.
+pub struct Chain<T: Send + 'static>(pub Option<Ref<Self>>, pub T);
+
+#[actor]
+impl<T> Chain<T> {
+    fn init(value: T) -> Self {
+        Self(None, value)
+    }
+}
+
 fn greet(member: impl IntoRef<dyn Member>) -> Result<(), CastError> {
     Ref::<dyn Member>::to(member).deliver("hello".into())
 }

@@ -88,7 +88,7 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// ```
 #[doc(alias("TestProbe", "mock", "stub"))]
 #[must_use = "the actor of a probe stops when the probe is dropped"]
-pub struct Probe<A: ?Sized + Referent> {
+pub struct Probe<A: ?Sized + Referent<Actor: Actor>> {
     node: Node,
     pid: Pid<A::Actor>,
     shared: Arc<Shared<A::Actor>>,
@@ -259,13 +259,13 @@ impl<A: Actor, R: ?Sized + Referent<Actor = A>> Probe<R> {
     }
 }
 
-impl<A: ?Sized + Referent> Drop for Probe<A> {
+impl<A: ?Sized + Referent<Actor: Actor>> Drop for Probe<A> {
     fn drop(&mut self) {
         self.node.stop(&self.pid, ExitReason::Normal);
     }
 }
 
-impl<A: ?Sized + Referent> fmt::Debug for Probe<A> {
+impl<A: ?Sized + Referent<Actor: Actor>> fmt::Debug for Probe<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Probe").field(&self.pid).finish()
     }

@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::{Implements, Referent};
+use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::message::call::pushing::Pushing;
@@ -90,14 +91,14 @@ impl Drop for Lent<'_> {
     }
 }
 
-impl<A: Implements<I>, I: ?Sized + Referent> AdapterOf<A, I> {
+impl<A: Implements<I>, I: ?Sized + Referent<Actor: Actor>> AdapterOf<A, I> {
     #[inline]
     fn take_wrapped(message: &mut dyn Any) -> A::Message {
         A::wrap(Typed::<I::Actor>::take_from(message))
     }
 }
 
-impl<A: Implements<I>, I: ?Sized + Referent> Adapter for AdapterOf<A, I> {
+impl<A: Implements<I>, I: ?Sized + Referent<Actor: Actor>> Adapter for AdapterOf<A, I> {
     fn wrap(&self, message: &mut dyn Any) -> Box<dyn AnyMessage> {
         Box::new(Typed::<A>::new(Self::take_wrapped(message)))
     }

@@ -35,7 +35,7 @@ pub trait Declares<const NAME_HASH: u64> {
     message = "`{Self}` must implement `{I}` in a block with `#[actor]`",
     note = "write `#[actor] impl Trait for {Self}`, with a handler for each method of the trait"
 )]
-pub trait Handles<I: ?Sized + Referent>: Implements<I> {
+pub trait Handles<I: ?Sized + Referent<Actor: Actor>>: Implements<I> {
     /// The methods whose handlers take a `Reply` or `Items`.
     const DEFERRING: &'static [usize];
 

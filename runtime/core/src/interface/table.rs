@@ -8,6 +8,7 @@ use std::marker::PhantomData;
 
 use super::adapter::{Adapter, AdapterOf};
 use super::{Implements, Referent};
+use crate::actor::Actor;
 use crate::life::arrival::Cast;
 use crate::life::core::Core;
 use crate::message::erased::{ActorType, RemoteMethods};
@@ -33,7 +34,9 @@ pub(crate) struct Found<'a> {
 impl Implementation {
     /// Describes the interface `I` of `A`, whose methods are numbered from `first`.
     #[must_use]
-    pub const fn of<A: Implements<I>, I: ?Sized + Referent + 'static>(first: usize) -> Self {
+    pub const fn of<A: Implements<I>, I: ?Sized + Referent<Actor: Actor> + 'static>(
+        first: usize,
+    ) -> Self {
         let adapter = &AdapterOf::<A, I>(PhantomData);
         Self { proxy: ActorType::of::<I::Actor>(), first, adapter }
     }
