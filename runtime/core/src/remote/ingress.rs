@@ -225,8 +225,7 @@ impl SessionIngress {
             }
             Header::CastNamed { to, method } => {
                 let cast = [Cast { key: self.method(method)?, check, payload: tail }];
-                let receiver = ReceiverKey::of_name(&to);
-                self.on_casts(receiver, self.named(&to).as_ref(), &cast);
+                self.on_casts(ReceiverKey::of_name(&to), self.named(&to).as_ref(), &cast);
             }
             Header::Call { to, method, call, deadline_ms } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
