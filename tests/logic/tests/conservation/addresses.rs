@@ -7,6 +7,7 @@ use starlings_fixtures::{DEADLINE, ms, secs, supervise};
 
 use crate::case::{Case, Nodes};
 use crate::events::Event;
+use crate::interface::Interface;
 use crate::worker::Worker;
 
 /// The worker's name, child id, kind and key.
@@ -44,6 +45,7 @@ pub(crate) struct Route {
 pub(crate) enum Target {
     Pid(Pid<Worker>),
     Ref(Ref<Worker>),
+    Interface(Interface),
 }
 
 /// Evaluates an expression with the pid or the `Ref` of a [`Target`], whose methods have the same names.
@@ -52,6 +54,7 @@ macro_rules! through {
         match $target {
             $crate::addresses::Target::Pid($worker) => $body,
             $crate::addresses::Target::Ref($worker) => $body,
+            $crate::addresses::Target::Interface($worker) => $body,
         }
     };
 }
@@ -86,6 +89,23 @@ impl Address {
     /// Whether an instance passes its mailbox on to the next one, which may run on another node.
     pub(crate) fn passes_mailbox_on(self) -> bool {
         matches!(self, Self::ClusterName | Self::Key)
+    }
+}
+
+impl Route {
+    /// The same address as an interface. Its messages stay in order with those of this route.
+    pub(crate) fn converted(&self) -> Interface {
+        match &self.to {
+            Target::Pid(pid) => Interface(Ref::to(pid)),
+            Target::Ref(worker) => Interface(Ref::to(worker)),
+            Target::Interface(interface) => interface.clone(),
+        }
+    }
+
+    /// The route of a node that has received the interface in a message, and does not know the actor's type.
+    pub(crate) fn received(&self) -> Self {
+        let to = Target::Interface(Interface(self.converted().0.bind(&self.from)));
+        Self { from: self.from.clone(), to }
     }
 }
 
@@ -152,6 +172,7 @@ impl Deployment {
         match &self.routes[0].to {
             Target::Pid(pid) => pid.clone(),
             Target::Ref(worker) => worker.pid().await.unwrap(),
+            Target::Interface(_) => unreachable!("only senders convert their routes"),
         }
     }
 
