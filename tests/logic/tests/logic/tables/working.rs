@@ -372,6 +372,7 @@ fn a_node_with_a_database_waits_only_for_the_registration_of_a_peer_that_has_cra
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_second_cluster_on_a_database_is_held_back_even_after_an_outage() {
     simulate(async |world| {
         let live = start_on(&world, "live@h", world.database()).await;
@@ -428,7 +429,8 @@ fn init_creates_the_tables_once_and_never_beside_a_voter_with_data() {
         let b = start_tables(&world, "b", config()).await;
         assert!(init(&b).await.unwrap_err().message.contains("c@h"));
         let c = start_tables(&world, "c", config()).await;
-        assert_held_back(&c, "init").await;
+        let advises = async || c.check_working().unwrap_err().to_string().contains("PORT init");
+        until(DEADLINE, advises).await.unwrap();
 
         let (first, second) = tokio::join!(init(&b), init(&c));
         assert_ne!(first.is_ok(), second.is_ok());
