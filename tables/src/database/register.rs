@@ -142,6 +142,14 @@ impl Database {
             }
         }
 
+        // A stranger that has answered and then left may be restarting, so it counts for as long as if it had crashed.
+        for (entry, question) in earlier {
+            let is_recent = question.answer_count > 0 && question.since.elapsed() < SESSION_TIME;
+            if is_recent && !has_peer && !questions.contains_key(&entry) {
+                questions.insert(entry, question);
+            }
+        }
+
         let strangers = questions.iter().map(|(entry, question)| Stranger {
             node: entry.node.clone(),
             answer_count: question.answer_count,

@@ -391,6 +391,8 @@ fn a_second_cluster_on_a_database_is_held_back_even_after_an_outage() {
         assert_held_back(&y, "another cluster").await;
 
         live.shutdown().await;
+        sleep(SESSION_TIME / 2).await;
+        assert!(x.check_working().is_err(), "the first cluster may be restarting");
         until_working(&x).await;
         until_working(&y).await;
     });
