@@ -7,11 +7,13 @@
 //! |---|---|
 //! | `stores` | the decisions on whose store is the type's, and on who alone has lost it |
 //! | `asking` | the questions and answers of the hosts |
+//! | `sharing` | whether the hosts of another type have this node's store |
 //! | `sides` | the decisions on which side of a partition has the type |
 //! | `host_list` | the store's list of the type's hosts |
 
 mod asking;
 mod host_list;
+mod sharing;
 mod sides;
 mod stores;
 
@@ -31,9 +33,9 @@ use crate::error::TableError;
 use crate::proto::{HEARTBEAT, NoQuorumCause, WAIT_MAX};
 use crate::service::Tables;
 use crate::store::StateKey;
-pub(super) use asking::DurableHost;
 pub use asking::child;
 pub(crate) use asking::{Release, releases_of_peers};
+pub(super) use sharing::may_have_other_store;
 use sides::{Presence, Side, SideVerdict, Sight};
 use stores::{Role, StoreVerdict, Stores};
 
