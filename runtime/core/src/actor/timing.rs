@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
+use crate::life::draining::RECHECK_INTERVAL;
 use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
@@ -108,6 +109,17 @@ impl ActorTimers {
 
     pub(crate) fn has_one_shot(&self) -> bool {
         self.set.lock().values().any(|timer| matches!(timer.kind, TimerKind::Once { .. }))
+    }
+
+    /// If `info` is the notice of a due timer, makes that timer ring again shortly, and returns `true`.
+    pub(crate) fn hold_back(&self, info: &Info) -> bool {
+        let Some(&TimerFired(timer)) = info.get() else { return false };
+        let mut set = self.set.lock();
+        if let Some(entry) = set.remove(&timer) {
+            let key = self.schedule(timer, Instant::now() + RECHECK_INTERVAL);
+            set.insert(timer, Timer { key, ..entry });
+        }
+        true
     }
 
     pub(crate) fn left(&self, timer: TimerRef) -> Option<Duration> {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
-use crate::life::watch::Marker;
+use crate::life::watch::{Marker, Watch};
 use crate::message::stream::flow::{Flow, OwedStream};
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
@@ -72,6 +72,8 @@ pub(crate) struct DeferredReplies {
     open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,
+    /// The watch of the latest stop whose marker the actor has reached.
+    pub(crate) watch: Weak<Watch>,
 }
 
 /// The latest group of [`PendingReplies`].

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::actor::info::Info;
 use crate::actor::tasks::StreamMarker;
@@ -19,7 +20,7 @@ use crate::life::quiet::{Members, Scope};
 use crate::node::Node;
 use crate::node::requests::NODE_TASK;
 use crate::ordered::OrdMap;
-use crate::proto::stop::{Finding, MarkerId, Marks, Origin, Outcome};
+use crate::proto::stop::{Finding, MarkerId, Marks, Origin, Outcome, TimerHold};
 use crate::remote::sender::current_actor;
 
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub(crate) struct Watch {
 struct State {
     members: OrdMap<u64, Weak<dyn AnyCell>>,
     marks: Marks,
+    hold: TimerHold,
+    first_hold_at: Option<Instant>,
 }
 
 /// Connects a mailbox to a watch.
@@ -58,7 +61,7 @@ pub(crate) enum Incoming<'a> {
 /// Reports its finding when it is dropped: by its actor, by the last reply that the actor owed, or with the mailbox.
 #[derive(Debug)]
 pub(crate) struct Marker {
-    watch: Weak<Watch>,
+    pub(crate) watch: Weak<Watch>,
     id: MarkerId,
     pub(crate) scope: Scope,
     pub(crate) finding: Finding,
@@ -71,6 +74,11 @@ impl Watch {
 
     pub(crate) fn has_remote_senders(&self) -> bool {
         self.has_remote_senders.load(SeqCst)
+    }
+
+    pub(crate) fn holds_timers(&self) -> bool {
+        let state = self.state.lock();
+        state.first_hold_at.is_some_and(|began| state.hold.is_active(began.elapsed()))
     }
 
     pub(super) fn has_member(&self, serial: u64) -> bool {
@@ -185,6 +193,10 @@ impl Inlet {
             Incoming::Local | Incoming::Event(_) => state.origin_of_sender(),
         };
 
+        if origin == Some(Origin::Inside) {
+            let now = state.first_hold_at.get_or_insert_with(Instant::now).elapsed();
+            state.hold.on_passed_on(now);
+        }
         if let Some(origin) = origin {
             state.marks.mark(self.receiver, origin);
             watch.on_change.notify_one();
@@ -193,16 +205,17 @@ impl Inlet {
 }
 
 impl State {
-    /// Returns `None` if the running code sends no work: it is the handler of a periodic timer, or a member without a mark.
+    /// Returns `None` if the running code is the handler of a periodic timer, which sends no work.
     fn origin_of_sender(&self) -> Option<Origin> {
         let Some(serial) = current_actor() else {
             return Some(NODE_TASK.try_with(|()| Origin::Inside).unwrap_or(Origin::Outside));
         };
         let Some(sender) = self.members.get(&serial) else { return Some(Origin::Outside) };
 
-        let is_work = self.marks.is_marked(serial)
-            && !sender.upgrade()?.activity().is_some_and(Activity::is_handling_tick);
-        is_work.then_some(Origin::Inside)
+        if sender.upgrade()?.activity().is_some_and(Activity::is_handling_tick) {
+            return None;
+        }
+        Some(if self.marks.is_marked(serial) { Origin::Inside } else { Origin::Background })
     }
 }
 

@@ -7,12 +7,14 @@
 //!
 //! These times are limits: each step begins as soon as the one before it is done. They count from the start of the stop.
 
+mod hold;
 mod marks;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
+pub(crate) use hold::TimerHold;
 pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
 
 use crate::message::call::CALL_TIMEOUT_DEFAULT;

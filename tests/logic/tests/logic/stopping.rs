@@ -1,5 +1,6 @@
 //! A planned stop finishes the accepted work, takes about as long as that work, and ends by its deadline.
 
+mod background;
 mod chains;
 
 use std::future::pending;

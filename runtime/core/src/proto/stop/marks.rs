@@ -21,6 +21,9 @@ pub(crate) struct Marks {
     asked: OrdMap<u64, Origin>,
     /// Those that had work outside of their mailboxes at their latest markers.
     occupied: OrdSet<u64>,
+    /// Those that have had messages from [`Origin::Background`].
+    background: OrdSet<u64>,
+    was_background_awaited: bool,
     round: u64,
     was_passed_on: bool,
     was_quiet: bool,
@@ -29,6 +32,9 @@ pub(crate) struct Marks {
 /// Where work has come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
+    /// A member without a mark, which may be handling a one-shot timer or the item of a stream. That may be periodic, so these
+    /// messages are awaited only once, after all other work.
+    Background,
     Outside,
     Inside,
 }
@@ -63,6 +69,11 @@ pub(crate) enum Outcome {
 
 impl Marks {
     pub(crate) fn mark(&mut self, actor: u64, origin: Origin) {
+        if origin == Origin::Background {
+            self.background.insert(actor);
+            return;
+        }
+
         let known = self.due.entry(actor).or_insert(origin);
         *known = origin.max(*known);
         self.was_passed_on |= origin == Origin::Inside;
@@ -136,9 +147,15 @@ impl Marks {
             Outcome::Waiting
         } else if self.was_passed_on {
             Outcome::PassedOn
-        } else if was_quiet {
+        } else if !was_quiet {
+            Outcome::Quiet
+        } else if self.background.is_empty() || self.was_background_awaited {
             Outcome::Done
         } else {
+            self.was_background_awaited = true;
+            for actor in take(&mut self.background) {
+                self.mark(actor, Origin::Outside);
+            }
             Outcome::Quiet
         }
     }

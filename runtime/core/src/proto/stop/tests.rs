@@ -66,6 +66,22 @@ fn work_is_done_after_two_quiet_rounds_in_a_row() {
 }
 
 #[test]
+fn messages_from_the_background_are_awaited_once() {
+    let mut marks = Marks::default();
+    for (marker_count, outcome) in [(0, Outcome::Quiet), (0, Outcome::Quiet), (1, Outcome::Done)] {
+        marks.begin_round();
+        marks.mark(1, Origin::Background);
+        let markers = marks.take_due();
+        assert_eq!(markers.len(), marker_count);
+
+        for marker in markers {
+            marks.on_reached(marker, Finding::NoWork);
+        }
+        assert_eq!(marks.end_round(false), outcome);
+    }
+}
+
+#[test]
 fn a_marker_does_not_clear_the_mark_of_later_work() {
     for is_new_round in [false, true] {
         let mut marks = Marks::default();

@@ -1,10 +1,11 @@
 //! An actor's part in a [drain](crate::life::draining): which of its work counts, and when it may exit.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use super::Common;
 use crate::actor::info::Info;
 use crate::actor::timing::ActorTimers;
+use crate::life::activity::Activity;
 use crate::life::cell::ActorRecord;
 use crate::life::core::Core;
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
@@ -111,10 +112,25 @@ impl Common {
         }
     }
 
+    /// Holds back a due timer if a drain asks for that, and no caller or reader may be waiting for the timer.
+    pub(super) fn holds_back(&self, cell: &dyn ActorRecord, info: &Info) -> bool {
+        let Some(owed) = self.owed() else { return false };
+        owed.watch.upgrade().is_some_and(|watch| watch.holds_timers())
+            && !cell.activity().is_some_and(Activity::is_built_in)
+            && !owed.calls.has_any()
+            && !self.has_working_streams()
+            && cell.fill().postponed == 0
+            && self.timers().is_some_and(|timers| timers.hold_back(info))
+    }
+
     /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
     fn on_marker(&mut self, cell: &dyn ActorRecord, mut mark: DrainMarker) {
         let DrainMarker::Round(marker) = &mut mark else { return };
         let Some(marker) = Arc::get_mut(marker) else { return };
+        if marker.scope != Scope::Idle && self.timers().is_some() {
+            self.deferred().watch = Weak::clone(&marker.watch);
+        }
+
         let may_reply = marker.scope == Scope::Node || self.has_tasks_or_timers();
         let awaits_replies = may_reply && self.owed().is_some_and(|owed| owed.calls.has_any());
 
