@@ -9,7 +9,7 @@ use starlings_core::{nodes::NodeId, prelude::*};
 use tokio::time::sleep;
 
 use crate::waiting::{LOG_INTERVAL, until_working};
-use crate::{Fallible, Settings, settings::database_of};
+use crate::{Fallible, Settings, seal, settings::database_of};
 
 /// The local name by which a node shows that it runs none of the program's actors.
 const IDLE: &str = "starlings.copying";
@@ -90,6 +90,7 @@ async fn copy(
         );
     }
 
+    seal::set(node, moves_jobs).await?;
     match kind {
         #[cfg(feature = "postgres")]
         "postgres" => {

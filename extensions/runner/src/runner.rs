@@ -148,7 +148,7 @@ impl Runner {
     pub async fn start_on(mut self, builder: NodeBuilder) -> Result<Node, StartError> {
         let builder = self.apply(builder).drain_within(GRACE_DEFAULT);
         let node = builder.start().await.map_err(|why| StartError(why.into()))?;
-        let top = self.start_tree(&node, None).await.map_err(StartError);
+        let top = self.start_tree(&node).await.map_err(StartError);
         if top.is_err() {
             node.shutdown().await;
         }
@@ -168,12 +168,8 @@ impl Runner {
     }
 
     /// Waits until the node works, and starts the tree.
-    pub(crate) async fn start_tree(
-        self,
-        node: &Node,
-        address: Option<&str>,
-    ) -> Fallible<Pid<Supervisor>> {
-        waiting::until_working(node, address).await?;
+    pub(crate) async fn start_tree(self, node: &Node) -> Fallible<Pid<Supervisor>> {
+        waiting::until_working(node, None).await?;
         let tree = (self.tree)(node.clone()).await?;
         let top = tree.start(node).await;
         Ok(top.map_err(|why| format!("the supervision tree did not start: {why}"))?)

@@ -16,7 +16,8 @@ use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
 use crate::process::Process;
-use crate::{Fallible, Runner, Settings, Stop, check, copying, creation, database, setup};
+use crate::waiting::until_working;
+use crate::{Fallible, Runner, Settings, Stop, check, copying, creation, database, seal, setup};
 
 /// A service whose node has started.
 struct Service<'a> {
@@ -51,12 +52,12 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     let life = AssertUnwindSafe(async {
         let probes = service.start_probes().await?;
         let starting = async {
-            match settings.value("COPY_TO") {
-                Some(url) => {
-                    match copying::run(runner.has_jobs_in_postgres, &node, settings, url).await? {}
-                }
-                None => runner.start_tree(&node, settings.value("ADVERTISE")).await,
+            if let Some(url) = settings.copy_target() {
+                match copying::run(runner.has_jobs_in_postgres, &node, settings, url).await? {}
             }
+            until_working(&node, settings.value("ADVERTISE")).await?;
+            seal::until_clear(&node, settings, runner.has_jobs_in_postgres).await?;
+            runner.start_tree(&node).await
         };
         let top = tokio::select! {
             () = process.stopping() => {
@@ -93,7 +94,7 @@ impl Service<'_> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
         let check = "the service has started and awaits `stop` (until then, see its log)";
-        let observer = if self.settings.has("COPY_TO") {
+        let observer = if self.settings.copy_target().is_some() {
             // A failing startup probe would have a long copy killed.
             Observer::new(address).ready("STARLINGS_COPY_TO is unset", || false)
         } else {

@@ -21,7 +21,7 @@ pub(crate) async fn until_working(node: &Node, address: Option<&str>) -> Fallibl
     until_passed(node, || async { Ok(node.check_working()?) }).await
 }
 
-async fn until_passed<F: Future<Output = Fallible>>(
+pub(crate) async fn until_passed<F: Future<Output = Fallible>>(
     node: &Node,
     check: impl Fn() -> F,
 ) -> Fallible {

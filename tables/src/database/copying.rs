@@ -32,7 +32,7 @@ use crate::saved::durable::copying::{copy_format, copy_rows, has_work, messages_
 use crate::service::Tables;
 use crate::store::{Answer, Loaded, StateKey, Store, StoredState};
 
-const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database (for the runner, with STARLINGS_COPY_TO); if the database is the current one, remove all states from the tables, on a node without `store`";
+const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database (for the runner, with STARLINGS_COPY_TO); if the database is the current one, start without these tables (for the runner, unset STARLINGS_TABLES and STARLINGS_VOTERS), or have a program without `store` remove their states";
 
 /// How far the move to a database has come. It is stored, so variants may only be added at the end.
 #[derive(Debug, Serialize, Deserialize)]

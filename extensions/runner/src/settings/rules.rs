@@ -95,7 +95,9 @@ impl Settings {
         if let Some(Err(why)) = self.value("COPY_TO").map(check_location) {
             self.refuse(format_args!("COPY_TO {why}"));
         }
-        if self.has("COPY_TO") && !self.has("TABLES") {
+        if self.cancels_copy() && !self.has("TABLES") {
+            self.refuse("COPY_TO is `cancel`, so the database may lack later writes: set STARLINGS_STORE to the folder, and copy again, into an empty database");
+        } else if self.has("COPY_TO") && !self.has("TABLES") {
             self.refuse("COPY_TO is set, but this node has no tables to copy: unset it if the move is complete");
         }
     }

@@ -224,6 +224,24 @@ async fn a_repeated_copy_of_the_default_folder_carries_each_job_once() {
 }
 
 #[tokio::test]
+async fn a_copied_folder_serves_only_once_the_move_is_cancelled() {
+    let Some(server) = Process::durable_redis().await else { return };
+    let mut service = Service::new("counters");
+    service.start(&[]).ready().await;
+    service.stop().await;
+    service.start(&[("COPY_TO", &format!("redis://{}", server.address))]).logs(COPIED).await;
+    service.stop().await;
+
+    service.start(&[]).logs("STARLINGS_COPY_TO=cancel").await;
+    assert!(!passes(service.probes, "ready").await);
+    service.stop().await;
+
+    service.start(&[("COPY_TO", "cancel")]).ready().await;
+    service.kill().await;
+    service.start(&[]).ready().await;
+}
+
+#[tokio::test]
 async fn init_creates_a_store_in_postgres() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let mut site = Site::new().await;
