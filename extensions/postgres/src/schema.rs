@@ -54,10 +54,23 @@ const ADOPT_COPY: &str = "
         or attrelid = 'starlings.meta'::regclass and attname = 'durable_format'
     having to_regclass('starlings.meta_has_one_row') is not null";
 
+/// The restore of a dump adds each table's primary key only after its rows.
+const FIND_UNRESTORED: &str = "
+    select from pg_catalog.pg_class class join pg_catalog.pg_namespace space on space.oid = relnamespace
+    where nspname = 'starlings' and relname in ('durable_rows', 'jobs', 'locks', 'queues', 'sessions', 'states')
+        and not exists (select from pg_catalog.pg_index where indrelid = class.oid and indisprimary)";
+
+/// Fails during a restore, because actors whose rows have not arrived yet would start from nothing.
 pub(crate) async fn is_new(settings: &Settings) -> Result<bool, DatabaseError> {
     let mut connection = Connection::open(settings).await?;
-    Ok(connection.query(FIND_META, &[]).await?.is_empty()
-        || connection.query(READ_META, &[]).await?.is_empty())
+    let is_new = connection.query(FIND_META, &[]).await?.is_empty()
+        || connection.query(READ_META, &[]).await?.is_empty();
+
+    if !connection.query(FIND_UNRESTORED, &[]).await?.is_empty() {
+        let why = "a table of the schema `starlings` has no primary key, so its restore is not complete: wait for the restore, or repeat it";
+        return Err(DatabaseError::Unavailable(why.to_owned()));
+    }
+    Ok(is_new)
 }
 
 /// Returns the `store_id`.
@@ -125,7 +138,7 @@ async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
 
 /// Returns the row of a statement that has read `starlings.meta`.
 pub(crate) fn meta_in(rows: Vec<Row>) -> Result<Row, DatabaseError> {
-    let why = "`starlings.meta` is empty: restore the database's data, or call `migrate` to begin without it (for the runner, restart all nodes and run `init`)";
+    let why = "`starlings.meta` is empty: stop all nodes and restore the database's data, or call `migrate` to begin without it (for the runner, restart all nodes and run `init`)";
     only(rows).map_err(|_| DatabaseError::Misconfigured(why.to_owned()))
 }
 

@@ -35,6 +35,23 @@ async fn tokens_still_rise_after_a_restore_of_only_the_data() -> Fallible {
     Ok(())
 }
 
+#[tokio::test]
+async fn a_database_counts_as_existing_only_once_its_restore_is_complete() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let database = url(server.address);
+    server.run("pg_dump", &format!("-d {database} -F c -f dump")).await;
+    server.client().await.batch_execute("drop schema starlings cascade").await?;
+
+    server
+        .run("pg_restore", &format!("-d {database} --section=pre-data --section=data dump"))
+        .await;
+    assert!(server.store().is_new().await.unwrap_err().to_string().contains("restore"));
+
+    server.run("pg_restore", &format!("-d {database} --section=post-data dump")).await;
+    assert!(!server.store().is_new().await?);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_redis_still_renews_leases_and_loads_and_removes_states() -> Fallible {
     let Some(server) = Process::durable_redis().await else { return Ok(()) };
