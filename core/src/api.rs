@@ -212,7 +212,7 @@ pub mod nodes {
     #[doc(hidden)]
     pub use crate::{
         system::check_tables_ready, system::has_peer_data, working::latch::check_peers,
-        working::latch::held_back, working::latch::note_unreachable,
+        working::latch::held_back, working::latch::note_held_back,
     };
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,

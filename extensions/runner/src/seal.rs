@@ -3,6 +3,7 @@
 //! A later write to the tables would be missing from the copy, and after the move their data is stale. So a node that would
 //! still use that data waits, until the operator switches to the database, or sets `COPY_TO=cancel`.
 
+use starlings_core::nodes::{NotWorkingKind, note_held_back};
 use starlings_core::prelude::*;
 use starlings_tables::ReservedTable;
 
@@ -40,10 +41,12 @@ pub(crate) async fn until_clear(
         } else {
             return Ok(());
         };
-        Err(format!(
+
+        let why = format!(
             "a move to a database has begun: if the copy is complete, {remedy}; {WAY_BACK}"
-        )
-        .into())
+        );
+        note_held_back(node, NotWorkingKind::Store, &why);
+        Err(why.into())
     };
     until_passed(node, check).await
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_core::{discovery::node_at, nodes::note_unreachable, prelude::*};
+use starlings_core::nodes::{NotWorkingKind, note_held_back};
+use starlings_core::{discovery::node_at, prelude::*};
 use tokio::time::{Instant, sleep};
 
 use crate::Fallible;
@@ -49,6 +50,6 @@ async fn check_address(node: &Node, address: &str) -> Fallible {
     let why = format!(
         "this node cannot reach itself at {address} ({why}): correct STARLINGS_ADVERTISE or STARLINGS_LISTEN"
     );
-    note_unreachable(node, &why);
+    note_held_back(node, NotWorkingKind::Alone, &why);
     Err(why.into())
 }
