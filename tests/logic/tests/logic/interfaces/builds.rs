@@ -59,7 +59,7 @@ impl EarlierModerated for Parrot {
 async fn the_error_names_an_interface_that_is_missing_or_differs() {
     let [a, b] = paused::pair().await;
     let bot = a.spawn::<Bot>(()).name("bot").await.unwrap();
-    a.names().register("bot", &bot).await.unwrap();
+    a.names().register("bot", &bot).unwrap();
 
     let cause = "does not implement `chat.moderated`";
     for local in [a.get::<dyn Moderated>("bot"), a.names().get("bot")] {
@@ -84,7 +84,7 @@ fn an_interface_evolves_whether_or_not_its_actor_is_spawnable() {
         let [b] = mesh(&world, ["b"], |builder| builder.spawnable::<Parrot>()).await;
         let [c, d, caller] = mesh(&world, ["c", "d", "caller"], |builder| builder).await;
         for (name, node) in [("a", &a), ("c", &c)] {
-            node.names().register(name, &node.spawn::<Socket>(()).await.unwrap()).await.unwrap();
+            node.names().register(name, &node.spawn::<Socket>(()).await.unwrap()).unwrap();
             let earlier = caller.names().get::<dyn EarlierModerated>(name);
             assert_eq!(earlier.say("hi".into()).await.unwrap(), "hi");
             let later = caller.names().get::<dyn LaterModerated>(name);
@@ -92,7 +92,7 @@ fn an_interface_evolves_whether_or_not_its_actor_is_spawnable() {
         }
 
         for (name, node) in [("b", &b), ("d", &d)] {
-            node.names().register(name, &node.spawn::<Parrot>(()).await.unwrap()).await.unwrap();
+            node.names().register(name, &node.spawn::<Parrot>(()).await.unwrap()).unwrap();
             let evolving = caller.names().get::<dyn Moderated>(name);
             assert_eq!(evolving.say("hi".into()).await.unwrap(), "hi");
         }
