@@ -7,6 +7,9 @@
 //! A drain usually shuts the mailbox first. A keyed or named actor that may owe replies *settles* instead: its tasks may be
 //! waiting for another stopping actor whose tasks wait for it, so its mailbox stays open until it owes none. From the mark
 //! on, it leaves calls with deferred replies to its successor, so it comes to owe no more.
+//!
+//! It also settles for the continuations of `Cx::then`. Any message may start one of those, so the first that does so after
+//! the mark ends that wait, and the continuations finish behind a shut mailbox.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -65,8 +68,10 @@ pub(crate) struct PendingReplies(OnceLock<(Arc<Self>, DrainMarker)>);
 pub(crate) struct DeferredReplies {
     pub(crate) calls: Owed,
     pub(crate) streams: Owed,
-    /// The closures of `Cx::then` that have not run yet. They need no open mailbox, so the actor does not settle for them.
+    /// The closures of `Cx::then` that have not run yet.
     pub(crate) continuations: Owed,
+    /// Whether a handler has started a continuation while the actor settled.
+    pub(crate) has_late_continuation: bool,
     /// Whether the actor is draining, and has had only continuations left.
     pub(crate) awaits_continuations: bool,
     open_streams: Vec<Weak<OwedStream>>,

@@ -146,7 +146,7 @@ struct State {
     /// The value for the next instance.
     left: Option<Encoded>,
     /// Set once the instance is asked to exit, which can happen in any phase.
-    stop: Option<Stop>,
+    stop: Option<Box<Stop>>,
     /// Whether a drain stops the instance with the reason `Idle`.
     is_idle: bool,
     /// Whether the instance has lost its name, its shard or its saved state.
@@ -209,12 +209,18 @@ struct Exit {
     history: CrashHistory,
 }
 
-#[derive(Clone, Copy)]
 struct Stop {
-    /// How long `terminate` may take.
+    asked_at: Instant,
+    /// How long `terminate` may take. The work before it gets as long.
     terminate_time: Duration,
     /// Whether the instance [settles](super::draining) with its mailbox open.
     is_settling: bool,
+}
+
+impl Stop {
+    fn begin(terminate_time: Duration, is_settling: bool) -> Box<Self> {
+        Box::new(Self { asked_at: Instant::now(), terminate_time, is_settling })
+    }
 }
 
 impl Default for Phase {
@@ -318,7 +324,7 @@ impl Handoff {
     /// Whether the instance was asked to exit, but must still receive the messages of its key, because it may owe replies.
     #[must_use]
     pub fn is_settling(&self) -> bool {
-        self.state.lock().stop.is_some_and(|stop| stop.is_settling)
+        self.state.lock().stop.as_ref().is_some_and(|stop| stop.is_settling)
     }
 
     /// Gives the actor a value, or a chunk of casts, from another instance. Stale casts become dead letters if the actor has
@@ -495,7 +501,7 @@ impl Handoff {
     pub(crate) fn note_asked_to_exit(&self, may_settle: bool, terminate_time: Duration) {
         let mut state = self.state.lock();
         let has_ended = matches!(state.phase, Phase::Exiting(..) | Phase::Collected);
-        state.stop = Some(Stop { terminate_time, is_settling: may_settle && !has_ended });
+        state.stop = Some(Stop::begin(terminate_time, may_settle && !has_ended));
     }
 
     /// Tells the host that the instance passivates itself, unless it is already stopping. Returns `false` if it has no host.
@@ -504,7 +510,7 @@ impl Handoff {
         let mut state = self.state.lock();
         if state.stop.is_none() {
             // `terminate` may begin before the host has reacted.
-            state.stop = Some(Stop { terminate_time, is_settling: false });
+            state.stop = Some(Stop::begin(terminate_time, false));
             drop(state);
             self.notify_host(node, Notice::Passivating);
         }
@@ -527,7 +533,8 @@ impl Handoff {
     pub(crate) fn note_terminating(&self) {
         let State { phase, stop, .. } = &mut *self.state.lock();
         let Phase::Running(actor) = phase else { return };
-        let terminate_by = stop.map(|it| saturating_add(Instant::now(), it.terminate_time));
+        let terminate_by =
+            stop.as_ref().map(|stop| saturating_add(Instant::now(), stop.terminate_time));
         *phase = Phase::Exiting(Weak::clone(actor), Exit { terminate_by, ..Exit::default() });
     }
 
@@ -536,7 +543,13 @@ impl Handoff {
     pub(crate) fn start_wait_max(&self) -> Option<Duration> {
         let mut state = self.state.lock();
         let left = state.exit()?.terminate_by?.saturating_duration_since(Instant::now());
-        Some((left / 2).max(state.stop?.terminate_time / 10))
+        Some((left / 2).max(state.stop.as_ref()?.terminate_time / 10))
+    }
+
+    /// How much longer the instance may work, if it has been asked to exit.
+    pub(crate) fn work_time_left(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        state.stop.as_ref().map(|stop| stop.terminate_time.saturating_sub(stop.asked_at.elapsed()))
     }
 
     pub(crate) fn note_flushing(&self) {

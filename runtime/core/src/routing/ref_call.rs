@@ -1,5 +1,6 @@
 //! A call through a [`Ref`](crate::Ref): it follows the address from one instance to the next, under one deadline.
 
+mod continued;
 mod pooled;
 mod sent;
 
@@ -12,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use continued::within_stop;
 use sent::Detached;
 pub use sent::PendingRefCall;
 use tokio::time::{Instant, timeout_at};
@@ -24,6 +26,7 @@ use super::reference::Target;
 use super::relay::HostRequest;
 use super::router::{Instance, Mode, Router};
 use crate::actor::Actor;
+use crate::actor::context::Continuation;
 use crate::error::CallError;
 use crate::life::awaiting::{Awaited, Callee, Waiting};
 use crate::life::cell::{ActorCell, ActorRecord};
@@ -120,7 +123,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         if A::IS_DURABLE
             && let Some(detour) = target.detour()
         {
-            let answer = detour.call(&message, timeout);
+            let answer = within_stop(detour.call(&message, timeout));
             if let Some(reply) = answer.await? {
                 return Ok(*reply
                     .downcast()
@@ -138,7 +141,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             detached,
             keep_open,
         };
-        follow(&target, &mut call, timeout, counted_as).await?;
+        within_stop(follow(&target, &mut call, timeout, counted_as)).await?;
         call.reply.ok_or(RefError::Call(CallError::NoProc))
     }
 }
@@ -305,7 +308,11 @@ async fn send(
     let mut retry = Retry::default();
     let mut left = timeout;
     // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
-    let start_wait_max = router.context.node.start_wait_max();
+    // Nor does one from a continuation of a stopping actor.
+    let start_wait_max = match Continuation::waiting_actor() {
+        Some(actor) if !call.is_detached() => continued::wait_max(actor.core()),
+        Some(_) | None => router.context.node.start_wait_max(),
+    };
     let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
     let find_max = start_wait_max.map_or(find_max, |max| max.min(find_max));
     let found_by =
@@ -353,6 +360,9 @@ async fn send(
             return Ok(answer?);
         }
         refuse_if_ancestor(router, Some(instance.pid()))?;
+        if !is_detached && continued::waits_in_vain(&router.context.node, instance.pid()) {
+            return Err(CallError::NoProc.into());
+        }
         let _ = Box::pin(timeout_at(found_by, router.on_refused(instance.pid(), &mut retry))).await;
         if Instant::now() >= found_by {
             return Err(RefError::Unavailable(address()));

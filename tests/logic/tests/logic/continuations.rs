@@ -204,3 +204,73 @@ async fn the_continuation_of_a_durable_actor_is_a_transaction_that_follows_a_com
     node.monitor(&first).await;
     assert_eq!(wallet.balance().await.unwrap(), 4);
 }
+
+type Answers = Arc<parking_lot::Mutex<Vec<Result<(), RefError>>>>;
+
+struct Asker(Answers);
+
+#[actor(name = "test.asker", spawnable = false)]
+impl Asker {
+    fn init(answers: Answers) -> Self {
+        Self(answers)
+    }
+
+    #[call]
+    fn ping(&self) {}
+
+    #[call]
+    fn ask(&self, other: Ref<Self>, cx: &mut Cx<Self>) {
+        let asking = async move {
+            sleep(ms(100)).await;
+            other.ping().await
+        };
+        cx.then(asking, |asker, answer, _| {
+            asker.0.lock().push(answer);
+            Ok(())
+        });
+    }
+
+    #[cast]
+    fn rest(&self, cx: &mut Cx<Self>) {
+        cx.passivate();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stopping_keyed_actors_finish_continuations_that_call_each_other() {
+    for has_late_work in [false, true] {
+        let (node, answers) = (Node::local().await.unwrap(), Answers::default());
+        let shared = Arc::clone(&answers);
+        let kind = Keyed::<Asker>::by(move |_| Arc::clone(&shared));
+        Supervisor::one_for_one().child(kind.into_child("askers")).start(&node).await.unwrap();
+        let [a, b] = ["a", "b"].map(|key| node.keyed::<Asker>("askers").get(key));
+        let ask_each_other = async || {
+            a.ask(b.clone()).await.unwrap();
+            b.ask(a.clone()).await.unwrap();
+        };
+
+        ask_each_other().await;
+        a.rest().unwrap();
+        b.rest().unwrap();
+        if has_late_work {
+            sleep(ms(50)).await;
+            ask_each_other().await;
+        }
+        sleep(secs(12)).await;
+
+        let answers = answers.lock();
+        assert_eq!(answers.len(), if has_late_work { 4 } else { 2 });
+        for error in answers.iter().filter_map(|answer| answer.as_ref().err()) {
+            assert!(has_late_work && error.is_retry_safe(), "{error}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_continuation_does_not_wait_for_its_own_drained_actor() {
+    let (node, answers) = (Node::local().await.unwrap(), Answers::default());
+    let asker = node.spawn::<Asker>(Arc::clone(&answers)).name("asker").await.unwrap();
+    asker.ask(node.get("asker")).await.unwrap();
+    node.drain(&asker, secs(5)).await;
+    assert_eq!(*answers.lock(), [Err(CallError::NoProc.into())]);
+}

@@ -8,15 +8,23 @@ use super::Cx;
 use crate::actor::info::Info;
 use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
+use crate::life::cell::AnyCell;
 use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
 use crate::life::watch::Incoming;
 use crate::message::trace::CapturedTrace;
 use crate::panics::caught;
+use crate::remote::sender::current_actor;
+
+tokio::task_local! {
+    /// The actor whose future or closure of [`Cx::then`] is running.
+    static OWNER: Arc<dyn AnyCell>;
+}
 
 /// The result of the task that [`Cx::then`] starts. Its types are erased, so actors that have none get no code for it.
 pub(crate) struct Continuation {
     resume: Box<Resume>,
+    owner: Arc<dyn AnyCell>,
     trace: CapturedTrace,
     /// Makes a drain wait until the closure has run, or was cancelled.
     _pending: Arc<PendingReplies>,
@@ -34,9 +42,11 @@ impl<A: Actor> Cx<A> {
     /// in which their futures finish. An error from `resume`, or a panic in either part, makes the actor exit.
     ///
     /// A drain, a handoff and a passivation wait for work that has begun, within their time limits, so use [`Cx::task`] for work
-    /// that may never end. The mailbox may be closed by then, so calls to this actor fail or wait for its successor: the
-    /// future must not depend on one. Work that is cut off by the time limit is logged.
+    /// that may never end. Work that is cut off by the time limit, or by a conflict over its actor's key, is logged.
     /// Any other exit, or [`Cx::cancel_task`], drops the future and the closure.
+    ///
+    /// A drained actor takes no calls meanwhile. A keyed actor or a singleton that moves takes them until a handler calls `then`
+    /// again, and the future's calls through a [`Ref`](crate::Ref) fail in time for `resume` to handle the error.
     ///
     /// In a durable actor, the future starts after the handler's commit. `resume` is a transaction of its own, which its error
     /// rolls back without an exit. Neither part is stored, so use a job for work that must survive a crash.
@@ -50,10 +60,14 @@ impl<A: Actor> Cx<A> {
         let busy = self.busy_with_reply();
         // To a drain that is under way, this is a message from the actor to itself.
         self.cell.mailbox.report(Incoming::Local);
+        if OWNER.try_with(|_| ()).is_err() {
+            self.common.note_new_continuation(&*self.cell);
+        }
 
+        let owner: Arc<dyn AnyCell> = self.cell();
         self.task(async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
-            let output = caught(async { work.await }).await;
+            let output = caught(OWNER.scope(Arc::clone(&owner), async { work.await })).await;
             let resume = Box::new(move |actor: &mut dyn Any, cx: &mut dyn Any| {
                 let (Some(actor), Some(cx)) = (actor.downcast_mut(), cx.downcast_mut()) else {
                     unreachable!("a task reports to the actor that has started it")
@@ -61,12 +75,23 @@ impl<A: Actor> Cx<A> {
                 let output = output?;
                 A::__starlings_turn(actor, cx, |actor, cx| resume(actor, output, cx))
             });
-            Continuation { resume, trace: CapturedTrace::current(), _pending: pending, _busy: busy }
+            Continuation {
+                resume,
+                owner,
+                trace: CapturedTrace::current(),
+                _pending: pending,
+                _busy: busy,
+            }
         })
     }
 }
 
 impl Continuation {
+    /// If a future of [`Cx::then`] is running, returns the actor that waits for it.
+    pub(crate) fn waiting_actor() -> Option<Arc<dyn AnyCell>> {
+        OWNER.try_with(Arc::clone).ok().filter(|_| current_actor().is_none())
+    }
+
     pub(crate) fn is_in(info: &Info) -> bool {
         info.is::<TaskDone<Self>>()
     }
@@ -78,7 +103,7 @@ impl Continuation {
         };
         let continuation = done.result?;
         let _entered = continuation.trace.enter();
-        (continuation.resume)(actor, cx)
+        OWNER.sync_scope(continuation.owner, || (continuation.resume)(actor, cx))
     }
 }
 

@@ -344,11 +344,9 @@ impl dyn ActorRecord {
 
     fn ask_to_hand_over(&self, terminate_time: Duration) {
         let Some(handoff) = self.core().handoff() else { return self.drain(ExitReason::Shutdown) };
-        let may_owe_replies = || !self.fill().is_waiting || handoff.owes_replies();
-        handoff.note_asked_to_exit(
-            self.actor_type().defers_replies && may_owe_replies(),
-            terminate_time,
-        );
+        let may_owe_replies =
+            (self.actor_type().defers_replies && !self.fill().is_waiting) || handoff.owes_replies();
+        handoff.note_asked_to_exit(may_owe_replies, terminate_time);
         if handoff.is_settling() {
             draining::notify_parent(self.core());
             self.mailbox().push_info(Info::new(CheckDrained));

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 use tokio::task::JoinHandle;
 use tokio::task::coop::{cooperative, unconstrained};
 
-use super::RefCall;
+use super::{RefCall, within_stop};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::awaiting::{Awaited, Waiting};
@@ -74,7 +74,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         };
 
         let task = router.context.node.run(rest);
-        PendingRefCall(Box::pin(async move {
+        PendingRefCall(Box::pin(within_stop(async move {
             let mut task = AbortOnDrop(task);
             // A deferred reply can come while the callee is busy, so the wait for one is no part of a deadlock.
             let joined = if needs_callee {
@@ -84,7 +84,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
                 (&mut task.0).await
             };
             joined.unwrap_or_else(|_| Err(CallError::Down(ExitReason::Shutdown).into()))
-        }))
+        })))
     }
 
     fn begin(self, is_given_up: Arc<AtomicBool>) -> Begun<R> {

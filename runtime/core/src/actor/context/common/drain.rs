@@ -63,6 +63,11 @@ impl Common {
         if self.has_ready_items() && !self.handoff().is_some_and(Handoff::is_asked_to_exit) {
             cell.mailbox().push_info(Info::new(CheckDrained));
         } else if !self.awaits_replies() {
+            if self.settles_for_continuations() && !cell.core().is_exiting() {
+                self.check_after_continuations(cell);
+                return None;
+            }
+
             cell.core().note_closing();
             self.exit_after_continuations(cell);
             if let Some(handoff) = self.handoff() {
@@ -85,15 +90,34 @@ impl Common {
         if cell.mailbox().shut() {
             // The messages that arrived while the actor settled may start continuations.
             cell.mailbox().push_info(Info::new(CheckDrained));
-        } else if self.has_continuations()
-            && let Some(cell) = self.node.cell(cell.core().pid().serial())
-        {
-            let owed = self.deferred();
-            owed.awaits_continuations = true;
-            owed.continuations.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+        } else if self.has_continuations() {
+            self.check_after_continuations(cell);
         } else {
             let reason = self.handoff().and_then(Handoff::drain_reason);
             cell.mailbox().drain(reason.unwrap_or(ExitReason::Shutdown));
+        }
+    }
+
+    /// Queues a check for when the current continuations have ended, instead of one after each task.
+    fn check_after_continuations(&mut self, cell: &dyn ActorRecord) {
+        let Some(cell) = self.node.cell(cell.core().pid().serial()) else { return };
+        let owed = self.deferred();
+        owed.is_awaited = false;
+        owed.awaits_continuations = true;
+        owed.continuations.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+    }
+
+    fn settles_for_continuations(&self) -> bool {
+        self.owed().is_some_and(|owed| owed.continuations.has_any() && !owed.has_late_continuation)
+            && self.handoff().is_some_and(Handoff::is_settling)
+    }
+
+    /// Called when a handler starts a continuation. Steady traffic must not keep the mailbox of a settling actor open.
+    pub(crate) fn note_new_continuation(&mut self, cell: &dyn ActorRecord) {
+        if self.extras.as_ref().is_some_and(|extras| extras.is_exiting)
+            && !std::mem::replace(&mut self.deferred().has_late_continuation, true)
+        {
+            cell.mailbox().push_info(Info::new(CheckDrained));
         }
     }
 
@@ -101,13 +125,15 @@ impl Common {
         self.owed().is_some_and(|owed| owed.continuations.has_any())
     }
 
-    /// Warns if the actor exits with continuations for which a drain has waited.
+    /// Warns if the actor exits with continuations although it was being drained.
     pub(super) fn log_cut_off(&self, core: &Core) {
         let has_waited = |owed: &DeferredReplies| owed.is_awaited || owed.awaits_continuations;
         if self.has_continuations()
-            && (self.owed().is_some_and(has_waited) || self.node.is_draining())
+            && (self.owed().is_some_and(has_waited)
+                || self.handoff().is_some_and(Handoff::is_asked_to_exit)
+                || self.node.is_draining())
         {
-            tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped before its `cx.then` had finished: allow more time for the stop, or run endless work with `cx.task`");
+            tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped before its `cx.then` had finished: if it ran out of time, allow more for the stop, or run endless work with `cx.task`");
         }
     }
 

@@ -1,0 +1,88 @@
+//! Ends the calls in a future of `Cx::then` before its stopping actor runs out of time.
+//!
+//! The actor's successor waits for that future, whose call may in turn be waiting for the successor.
+
+use std::future::pending;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use pin_project_lite::pin_project;
+use tokio::time::sleep;
+
+use crate::actor::context::Continuation;
+use crate::error::CallError;
+use crate::life::cell::AnyCell;
+use crate::life::core::Core;
+use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::remote::carrier::BoxFuture;
+use crate::routing::error::RefError;
+
+pin_project! {
+    /// A call that fails with `Timeout` if a continuation awaits it for longer than [`wait_max`].
+    pub(super) struct WithinStop<F> {
+        #[pin]
+        call: F,
+        limit: Option<BoxFuture<'static, ()>>,
+    }
+}
+
+pub(super) fn within_stop<F>(call: F) -> WithinStop<F> {
+    WithinStop { call, limit: None }
+}
+
+impl<T, F: Future<Output = Result<T, RefError>>> Future for WithinStop<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        let answer = this.call.poll(task);
+        if answer.is_pending() && is_out_of_time(this.limit, task) {
+            return Poll::Ready(Err(CallError::Timeout.into()));
+        }
+        answer
+    }
+}
+
+fn is_out_of_time(limit: &mut Option<BoxFuture<'static, ()>>, task: &mut Context<'_>) -> bool {
+    let Some(actor) = Continuation::waiting_actor() else { return false };
+    limit.get_or_insert_with(|| Box::pin(until_out_of_time(actor))).as_mut().poll(task).is_ready()
+}
+
+async fn until_out_of_time(actor: Arc<dyn AnyCell>) {
+    if actor.core().handoff().is_none() {
+        return pending().await;
+    }
+
+    loop {
+        if let Some(limit) = wait_max(actor.core()) {
+            return sleep(limit).await;
+        }
+        sleep(RECHECK_INTERVAL).await;
+    }
+}
+
+/// How long a call may take if this actor is stopping for a successor. A fifth of its time stays for the rest of the work.
+pub(super) fn wait_max(actor: &Core) -> Option<Duration> {
+    let mut left = actor.handoff()?.work_time_left()?;
+    if let Some(node) = actor.pid().home().owner().filter(Node::is_draining) {
+        left = left.max(node.drain_time_left());
+    }
+    Some((left - left / 5).max(POLL_INTERVAL))
+}
+
+/// Whether an exiting actor's continuation would wait in vain for the next instance of the actor that has refused its call.
+/// A drained actor has none, and the caller's own cannot start yet.
+pub(super) fn waits_in_vain(node: &Node, refused_by: &AnyPid) -> bool {
+    let (Some(caller), Some(callee)) = (Continuation::waiting_actor(), node.cell_of(refused_by))
+    else {
+        return false;
+    };
+    let (caller, callee) = (caller.core(), callee.core());
+    let is_drained = |core: &Core| core.is_exiting() && core.handoff().is_none();
+    (caller.is_exiting() && caller.pid() == refused_by)
+        || (is_drained(caller) && is_drained(callee))
+}
