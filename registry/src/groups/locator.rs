@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{Location, Locator, Namespace, Need, Vacancy};
-use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable};
+use starlings_runtime::service::{GroupId, Location, Locator, Namespace, Need, Vacancy};
+use starlings_runtime::{AnyPid, BoxFuture, Node, Ref, RefError, Referable, Referent};
 
 use super::{Groups, Pick};
 use crate::key::Key;
@@ -30,15 +30,20 @@ impl Groups {
     /// its member's node. The casts in the mailbox of a member that crashes are dropped, and are counted as lost.
     ///
     /// While the group has no member, calls wait until their timeout and then fail with `Unavailable`. Casts wait for 30 s,
-    /// and then become [dead letters](Node::dead_letters). All members must be of type `A`: a message that is picked for
+    /// and then become [dead letters](Node::dead_letters); that time does not run while a supervisor on the sender's node
+    /// is restarting a member. All members must be of type `A`: a message that is picked for
     /// another actor fails with `Mismatch` or `BadMessage`.
     #[doc(alias("pool", "load balancing"))]
     #[must_use]
-    pub fn get<A: Referable>(&self, group: &str, pick: Pick<'_>) -> Ref<A> {
+    pub fn get<A: ?Sized + Referent<Actor: Referable>>(
+        &self,
+        group: &str,
+        pick: Pick<'_>,
+    ) -> Ref<A> {
         let rule = rule_of(group, pick);
         let scope = format!("{}{rule}/{}", Namespace::GROUP_PREFIX, self.0.effects().scope);
         let locator = || Arc::new(GroupLocator { groups: self.clone(), rule }) as _;
-        let space = self.0.node().address_space::<A>(Namespace::Scope(scope), locator);
+        let space = self.0.node().address_space::<A::Actor>(Namespace::Scope(scope), locator);
 
         Ref::from_address(if let Pick::ByKey(key) = pick {
             space.address(&format!("{group}/{key}"))
@@ -92,6 +97,11 @@ impl Locator for GroupLocator {
             return Err(RefError::BadAddress(why));
         };
         Key::check(group).map_err(|error| RefError::BadAddress(error.to_string()))
+    }
+
+    fn group(&self, name: &str) -> Option<GroupId> {
+        let scope = self.groups.0.effects().scope.clone();
+        Some(GroupId { scope, name: self.parse(name)?.group.to_owned() })
     }
 
     fn pick(

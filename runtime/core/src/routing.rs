@@ -10,6 +10,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `reference`, `ref_call`, `error` | [`Ref`](crate::Ref), its calls and their errors |
+//! | `into_ref` | the conversions to a `Ref` |
 //! | `detour` | another way for the calls of one `Ref` |
 //! | `address` | the routers of a node, by kind and key |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
@@ -20,7 +21,7 @@
 //! | `fixed` | the router of a `Ref` that was made from a pid |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
-//! | `reservation`, `remote_names` | whether a supervisor is going to start an instance |
+//! | `supervised_groups`, `reservation`, `remote_names` | whether a supervisor is going to start an instance |
 //! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -35,6 +36,7 @@ mod driver;
 pub(crate) mod error;
 pub(crate) mod first;
 pub(crate) mod fixed;
+pub(crate) mod into_ref;
 pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod open_calls;
@@ -48,5 +50,6 @@ pub(crate) mod returns;
 pub(crate) mod router;
 mod shutdown;
 mod starts;
+pub(crate) mod supervised_groups;
 pub(crate) mod wait_clock;
 mod wait_list;

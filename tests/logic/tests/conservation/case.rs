@@ -177,6 +177,7 @@ impl Run<'_> {
         let is_gone = self.case.is_final() && self.shared.ledger.lock().phase >= Phase::Exited;
         for route in &self.deployment.routes {
             within("the worker answers", self.flush(route, is_gone)).await?;
+            within("the interface answers", self.flush(&route.received(), is_gone)).await?;
         }
         Ok(())
     }

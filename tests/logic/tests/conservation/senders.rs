@@ -97,7 +97,7 @@ impl Senders {
                 senders.add(route, vec![kind], if kind.is_cast() { 2 } else { 1 });
             }
             senders.add(route, kinds.clone(), 4);
-            senders.add(route, kinds.clone(), 4);
+            senders.add(&route.received(), kinds.clone(), 4);
         }
         senders
     }
@@ -161,16 +161,16 @@ impl Senders {
 impl Sender {
     async fn send(&mut self, kind: Kind) {
         let Message { id, padding, timeout: limit, sent_at } = self.enter(kind);
-        let to = &self.route.to;
+        let converted = Target::Interface(self.route.converted());
+        let to = if self.random.below(3) == 0 { &converted } else { &self.route.to };
         let outcome = match kind {
             Kind::Cast => of_cast(through!(to, |worker| worker.note(id, padding))),
             Kind::WaitingCast => {
-                of_cast(through!(to, |worker| worker.waiting().note(id, padding)).await)
+                of_cast(through!(to, |worker| worker.waiting().note(id, padding).await))
             }
-            Kind::HastyCast => {
-                let cast = through!(to, |worker| worker.waiting().note(id, padding));
-                of_cast(cast.timeout(limit).await)
-            }
+            Kind::HastyCast => through!(to, |worker| {
+                of_cast(worker.waiting().note(id, padding).timeout(limit).await)
+            }),
             Kind::Call | Kind::HastyCall => call(to, id, padding, limit).await,
             Kind::AbandonedCall => {
                 let call = call(to, id, padding, self.case.patience());
