@@ -1,5 +1,6 @@
 //! A call through a [`Ref`](crate::Ref): it follows the address from one instance to the next, under one deadline.
 
+mod continued;
 mod pooled;
 mod sent;
 
@@ -12,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use continued::within_stop;
 use sent::Detached;
 pub use sent::PendingRefCall;
 use tokio::time::{Instant, timeout_at};
@@ -24,6 +26,7 @@ use super::reference::Target;
 use super::relay::HostRequest;
 use super::router::{Instance, Mode, Router};
 use crate::actor::Actor;
+use crate::actor::context::Continuation;
 use crate::error::CallError;
 use crate::interface::adapter::Adapter;
 use crate::life::arrival::NO_SUCH_METHOD;
@@ -127,7 +130,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             && let Some(detour) = target.detour()
         {
             let mut lent = Some(Box::new(message) as Box<dyn Any + Send>);
-            if let Some(reply) = detour.call(&mut lent, timeout).await? {
+            if let Some(reply) = within_stop(detour.call(&mut lent, timeout)).await? {
                 return Ok(*reply
                     .downcast()
                     .unwrap_or_else(|_| unreachable!("a method has one type of reply")));
@@ -151,7 +154,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             detached,
             keep_open,
         };
-        follow(&target, &mut call, timeout, counted_as).await?;
+        within_stop(follow(&target, &mut call, timeout, counted_as)).await?;
         call.reply.ok_or(RefError::Call(CallError::NoProc))
     }
 }
@@ -340,7 +343,11 @@ async fn send(
     let mut retry = Retry::default();
     let mut left = timeout;
     // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
-    let start_wait_max = router.context.node.start_wait_max();
+    // Nor does one from a continuation of a stopping actor.
+    let start_wait_max = match Continuation::waiting_actor() {
+        Some(actor) if !call.is_detached() => continued::wait_max(actor.core()),
+        Some(_) | None => router.context.node.start_wait_max(),
+    };
     let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
     let find_max = start_wait_max.map_or(find_max, |max| max.min(find_max));
     let found_by =
@@ -391,6 +398,9 @@ async fn send(
             instance.check_type(call.message()).map_err(RefError::Mismatch)?;
         }
         refuse_if_ancestor(router, Some(instance.pid()))?;
+        if !is_detached && continued::waits_in_vain(&router.context.node, instance.pid()) {
+            return Err(CallError::NoProc.into());
+        }
         let _ = Box::pin(timeout_at(found_by, router.on_refused(instance.pid(), &mut retry))).await;
         if Instant::now() >= found_by {
             return Err(RefError::Unavailable(address()));
