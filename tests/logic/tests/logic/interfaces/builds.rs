@@ -127,7 +127,7 @@ fn the_schema_lock_accepts_a_new_interface_but_not_its_removal_or_change() {
     );
     let changed = breaking(earlier().actor::<dyn ChangedMember>());
     assert!(
-        changed.iter().any(|change| change.starts_with("method chat.member nick, reply")),
+        changed.iter().any(|change| change.starts_with("chat.member nick, reply")),
         "{changed:?}"
     );
 }

@@ -108,7 +108,7 @@ impl Member for Bot {
     }
 
     fn nick(&self, reply: Reply<String>, cx: &mut Cx<Self>) {
-        cx.node().task(async move {
+        cx.task(async move {
             sleep(secs(1)).await;
             reply.send("bot".into());
         });
