@@ -19,7 +19,8 @@ use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
 use starlings_runtime::service::{Broadcast, Problem};
 use starlings_runtime::{
-    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
+    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Implements, Node, PendingCall, Pid, Ref,
+    Referable, Referent, Remote,
 };
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
@@ -329,6 +330,17 @@ impl Groups {
         self.snapshot(group).iter().map(|pid| self.0.node().pid(&pid)).collect()
     }
 
+    /// Returns a [`Ref`] to each member of a group. `A` is their actor type, or an interface that they all implement.
+    ///
+    /// Each `Ref` addresses one instance, and does not follow restarts.
+    #[must_use]
+    pub fn member_refs<A>(&self, group: &str) -> Vec<Ref<A>>
+    where
+        A: ?Sized + Referent<Actor: Referable + Implements<A>>,
+    {
+        self.members_as::<A::Actor>(group).into_iter().map(Ref::to).collect()
+    }
+
     /// Returns the members that run on this node. This corresponds to Erlang's `pg:get_local_members/2`.
     #[must_use]
     pub fn local_members(&self, group: &str) -> Vec<AnyPid> {
@@ -382,7 +394,8 @@ impl Groups {
         self.0.apply(|state, _, _| state.demonitor(monitor))
     }
 
-    /// Broadcasts a cast to all members, and returns the number of nodes that it was sent to.
+    /// Broadcasts a cast to all members, and returns the number of nodes that it was sent to. `A` is their actor type, or an
+    /// interface that they all implement.
     ///
     /// One message goes to each node that has members, instead of one to each member. The broadcast is not ordered with
     /// casts to individual members. A node misses it if that node is unreachable or the send queue to it is full. A member
@@ -393,13 +406,14 @@ impl Groups {
     ///
     /// # Errors
     /// Fails if the message cannot be encoded; nothing is sent.
-    pub fn cast_all<A: Remote>(
+    pub fn cast_all<A: ?Sized + Referent<Actor: Remote>>(
         &self,
         group: &str,
-        message: &A::Message,
+        message: &<A::Actor as Actor>::Message,
     ) -> Result<usize, CastError> {
         let key = Key::new(group).map_err(|error| CastError::BadMessage(error.to_string()))?;
-        let Broadcast { key: method, check, payload } = Broadcast::of::<A>(self.0.node(), message)?;
+        let Broadcast { key: method, check, payload } =
+            Broadcast::of::<A::Actor>(self.0.node(), message)?;
         let cast = fanout::Cast {
             scope: &self.0.effects().scope,
             group: &key,
@@ -410,7 +424,7 @@ impl Groups {
         let members = self.snapshot(group);
         let report = |to, error: &CastError| {
             let why = format_args!("group {group}: {error}");
-            let problem = Problem::loss("BroadcastMissed", A::NAME, &why)
+            let problem = Problem::loss("BroadcastMissed", <A::Actor as Remote>::NAME, &why)
                 .described("a broadcast could not be sent to the node of these members");
             self.0.node().report_problem(problem.times(members.on(to).len() as u64));
         };

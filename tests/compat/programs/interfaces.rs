@@ -65,6 +65,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(member.last().await?, "bye");
     assert_eq!(member.pid().await?, *socket.any());
     assert_eq!(describe(&member), "ada");
+
+    node.groups().join("room", &socket)?;
+    node.groups().cast_all::<dyn Member>("room", &MemberMessage::Deliver { line: "all".into() })?;
+    assert_eq!(node.groups().member_refs::<dyn Member>("room"), [Ref::to(&socket)]);
     node.shutdown().await;
     Ok(())
 }

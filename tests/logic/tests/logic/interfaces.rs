@@ -107,6 +107,16 @@ async fn a_group_may_have_members_of_several_types() {
 
     let any = a.groups().get::<dyn Member>("members", Pick::RoundRobin);
     assert_ne!(any.nick().await.unwrap(), any.nick().await.unwrap());
+
+    let greeting = MemberMessage::Deliver { line: "hi".into() };
+    a.groups().cast_all::<dyn Member>("members", &greeting).unwrap();
+    sleep(secs(1)).await;
+
+    let members = a.groups().member_refs::<dyn Member>("members");
+    assert_eq!(members.len(), 2);
+    for member in members {
+        assert_eq!(history(&member).await, "hi");
+    }
 }
 
 #[tokio::test(start_paused = true)]
