@@ -166,7 +166,24 @@ impl Target {
         if holds_effects() {
             return Err(refuse_message());
         }
+        self.check_interface::<A>()?;
         self.cast_any(&mut Typed::<A>::new(message))
+    }
+
+    /// Refuses the casts of an unnamed interface to a key or a cluster name. They cannot be encoded, so they would be lost if
+    /// the instance ran on another node, or exited before it had handled them.
+    #[inline]
+    fn check_interface<A: Actor>(&self) -> Result<(), CastError> {
+        if const { A::PROXY_FOR.is_some() }
+            && A::wire().is_none()
+            && matches!(self.parts().0, Space::Cluster(_))
+        {
+            return Err(CastError::BadMessage(format!(
+                "`{}` cannot cast to a key or a cluster name: give the trait a name with `#[actor(name = ..)]`",
+                (ActorType::of::<A>().name)()
+            )));
+        }
+        Ok(())
     }
 
     /// Returns the namespace and the key or cluster name, under which the target can be stored.
@@ -257,6 +274,7 @@ impl Target {
     }
 
     pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
+        self.check_interface::<A>()?;
         let router = self.router(ActorType::of::<A>()).map_err(|error| bad_address(&error))?;
         router.cast_wait(&mut Typed::<A>::new(message)).await
     }

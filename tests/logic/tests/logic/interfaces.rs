@@ -149,6 +149,39 @@ async fn a_probe_stands_in_for_an_interface() {
 }
 
 #[actor]
+trait Unnamed {
+    #[cast]
+    fn ring(&self);
+}
+
+struct Bell;
+
+#[actor(name = "test.bell", implements(Unnamed))]
+impl Bell {
+    fn init() -> Self {
+        Self
+    }
+}
+
+#[actor]
+impl Unnamed for Bell {
+    fn ring(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_and_cluster_names_refuse_the_casts_of_an_unnamed_interface() {
+    let node = Node::local().await.unwrap();
+    for bell in [node.names().get::<Bell>("bell"), node.keyed("bells").get("a")] {
+        assert_fails!(bell.ring(), CastError::BadMessage(why) if why.contains("give the trait a name"));
+        let unnamed: Ref<dyn Unnamed> = Ref::to(bell);
+        assert_fails!(unnamed.waiting().ring().await, CastError::BadMessage(_));
+    }
+
+    node.spawn::<Bell>(()).name("bell").await.unwrap();
+    node.get::<dyn Unnamed>("bell").ring().unwrap();
+}
+
+#[actor]
 trait Publish<V: Send + 'static> {
     #[call]
     fn publish(&mut self, value: V) -> Result<V, std::io::Error>;
