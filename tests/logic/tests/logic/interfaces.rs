@@ -107,6 +107,16 @@ async fn a_group_may_have_members_of_several_types() {
 
     let any = a.groups().get::<dyn Member>("members", Pick::RoundRobin);
     assert_ne!(any.nick().await.unwrap(), any.nick().await.unwrap());
+
+    let greeting = MemberMessage::Deliver { line: "hi".into() };
+    a.groups().cast_all::<dyn Member>("members", &greeting).unwrap();
+    sleep(secs(1)).await;
+
+    let members = a.groups().member_refs::<dyn Member>("members");
+    assert_eq!(members.len(), 2);
+    for member in members {
+        assert_eq!(history(&member).await, "hi");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,6 +146,39 @@ async fn a_probe_stands_in_for_an_interface() {
         reply.send("mock".into());
         assert_eq!(nick.await.unwrap(), "mock");
     }
+}
+
+#[actor]
+trait Unnamed {
+    #[cast]
+    fn ring(&self);
+}
+
+struct Bell;
+
+#[actor(name = "test.bell", implements(Unnamed))]
+impl Bell {
+    fn init() -> Self {
+        Self
+    }
+}
+
+#[actor]
+impl Unnamed for Bell {
+    fn ring(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_and_cluster_names_refuse_the_casts_of_an_unnamed_interface() {
+    let node = Node::local().await.unwrap();
+    for bell in [node.names().get::<Bell>("bell"), node.keyed("bells").get("a")] {
+        assert_fails!(bell.ring(), CastError::BadMessage(why) if why.contains("give the trait a name"));
+        let unnamed: Ref<dyn Unnamed> = Ref::to(bell);
+        assert_fails!(unnamed.waiting().ring().await, CastError::BadMessage(_));
+    }
+
+    node.spawn::<Bell>(()).name("bell").await.unwrap();
+    node.get::<dyn Unnamed>("bell").ring().unwrap();
 }
 
 #[actor]
