@@ -160,7 +160,9 @@ impl Model {
             | Request::Watch(_)
             | Request::Read { .. }
             | Request::Resume
-            | Request::Remind { .. } => unreachable!(),
+            | Request::Remind { .. }
+            | Request::Find { .. }
+            | Request::Relay { .. } => unreachable!(),
         };
         (self.receiver.commit(instance) || self.flaw == Flaw::AnswerBeforeCommit)
             .then_some(response)
