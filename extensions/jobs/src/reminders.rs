@@ -169,9 +169,10 @@ impl Reminders {
     /// first such commit is not retried, so let the handler enqueue a job for further work. With `Strict`, the reminder waits and is
     /// reported while the actor's node does not run `Reminders`.
     ///
-    /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed. For a day,
-    /// a call through the given `Ref` that has committed without an `Err` returns its first reply if a retry repeats it with equal
-    /// arguments. The same applies on a node without `Reminders`. The handler does run again if it is `#[local]`, if its reply and jobs
+    /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed.
+    /// If it returns an error, the retry runs all its calls again. If it is interrupted, as by a crash, a retry within a day gets the stored
+    /// reply to each committed call that it repeats with equal arguments. The same applies on a node without `Reminders`.
+    /// The handler does run again if it is `#[local]`, if its reply and jobs
     /// exceed 512 KiB, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
@@ -330,6 +331,10 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     }
     match reminding.progress() {
         Progress::Open | Progress::Ended => outcome,
+        Progress::Begun if matches!(outcome, Outcome::Failed(_)) => {
+            reminding.start_over().await;
+            outcome
+        }
         Progress::Begun => {
             if let Some(reminding) = Arc::into_inner(reminding) {
                 reminding.forget();

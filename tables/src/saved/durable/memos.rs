@@ -1,6 +1,7 @@
-//! The replies to the calls of a reminder whose job outlives their commits. A later attempt gets the *memo* instead of a second effect.
+//! The replies to the calls of a reminder whose job outlives their commits. After an interruption, the next attempt gets this *memo*
+//! instead of a second effect.
 //!
-//! A memo is stored like a request ID. The worker deletes it once the occurrence is over, and otherwise it expires.
+//! A memo is stored like a request ID. The worker deletes it once the occurrence is over or has failed, and otherwise it expires.
 
 use std::time::Duration;
 
@@ -53,15 +54,18 @@ impl Tables {
 
     pub(super) async fn delete_memos(&self, occurrence: &str) -> Result<(), TableError> {
         let all = [beginning_with(bytes_of(&(MEMO, occurrence)))];
-        let mut changes = Vec::new();
-        for row in self.read_rows(REQUESTS, &all, PAGE_LEN).await?.rows {
-            changes.extend(decode::<Memo>(&row.value).map(|memo| delete(EXPIRIES, memo.expiry)));
-            changes.push(delete(REQUESTS, row.key));
-        }
+        loop {
+            let page = self.read_rows(REQUESTS, &all, PAGE_LEN).await?;
+            let mut changes = Vec::new();
+            for row in page.rows {
+                changes
+                    .extend(decode::<Memo>(&row.value).map(|memo| delete(EXPIRIES, memo.expiry)));
+                changes.push(delete(REQUESTS, row.key));
+            }
 
-        if !changes.is_empty() {
-            self.change_rows(&changes).await?;
+            if changes.is_empty() || !self.change_rows(&changes).await? || !page.has_more {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 }

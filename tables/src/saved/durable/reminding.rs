@@ -134,6 +134,14 @@ impl Reminding {
         self.deliver(&ReminderCall::None, &mut None).await?.map(reply_in).transpose().map(drop)
     }
 
+    /// Deletes the memos of a future that has failed. It may have undone its calls, or need new replies, so its retry must repeat them.
+    pub async fn start_over(&self) {
+        let (tables, occurrence) = (Tables::of(&self.node), self.reminder.occurrence_id());
+        while tables.has_rows() && tables.delete_memos(&occurrence).await.is_err() {
+            sleep(SWEEP_INTERVAL).await;
+        }
+    }
+
     /// Deletes the memos in the background, once the dispatcher has had the time to finish the occurrence.
     pub fn forget(self) {
         let Self { node, reminder, .. } = self;

@@ -80,6 +80,10 @@ impl StrictMeter {
     }
 }
 
+fn interruption() -> RefError {
+    RefError::Unavailable("another actor".to_owned())
+}
+
 fn meters() -> Vec<ChildSpec> {
     vec![
         Keyed::<Meter>::default().shards(1).into_child("meters"),
@@ -129,9 +133,8 @@ fn all_concurrent_calls_of_a_delivery_take_effect() {
 }
 
 #[test]
-fn without_strict_a_closure_that_fails_after_a_commit_is_retried_without_a_second_effect() {
+fn without_strict_a_closure_that_fails_after_a_commit_repeats_its_calls() {
     let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
-        meter.add(10).await?;
         meter.add(10).await?;
         meter.fail_once(reminder).await
     });
@@ -207,7 +210,8 @@ fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect()
         let reminders = Reminders::new()
             .deliver(|meter: Ref<StrictMeter>, _| async move { meter.raise(1).await.map(drop) })
             .deliver(|meter: Ref<Meter>, _| async move {
-                meter.add(1).await.map(|()| Err::<(), _>("again"))
+                meter.add(1).await?;
+                Err::<(), _>(interruption())
             });
         let node = start(&world, reminders.clone()).await?;
         node.queue(Reminders::QUEUE).pause().await?;
