@@ -14,6 +14,7 @@ use super::embedded::Marker;
 use super::expiry::StoreClock;
 use super::inbox::Inbox;
 use super::ledger::{Address, Answer, Ledger};
+use super::marks::RecentReleases;
 use super::record::join;
 use super::requests::Requests;
 use super::stored::millis;
@@ -37,6 +38,7 @@ pub(in crate::saved) struct Book {
     pub(super) first: Encoded,
     /// The fields in `state` that this build does not know.
     pub(super) unknown: Option<Box<UnknownFields>>,
+    pub(super) releases: RecentReleases,
     /// Whether the ledger has changes that are in no commit.
     pub(super) is_dirty: bool,
     /// The bytes of the jobs and rows that were added since all commits were last stored.

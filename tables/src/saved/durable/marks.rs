@@ -2,6 +2,7 @@
 //!
 //! Invariant: once a message is applied, its receiver has either a mark that covers it, or a floor that is at least the stamp of every copy.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use starlings_runtime::Cx;
@@ -18,6 +19,35 @@ use crate::saved::instance::Instance;
 /// The first floor. It is above all times, so it refuses the copies from before a switch, whose floors were not converted.
 pub(super) const FLOOR_MIN: u64 = 1 << 62;
 
+const RECENT_RELEASES_MAX: usize = 4096;
+
+/// The latest releases of an instance. They raise the floor only for their own lines, since a busy sender would otherwise make every
+/// stamp of a slower one stale.
+#[derive(Default)]
+pub(super) struct RecentReleases(VecDeque<Release>);
+
+struct Release {
+    line: LineId,
+    floor_before: u64,
+}
+
+impl RecentReleases {
+    fn add(&mut self, release: Release) {
+        if self.0.len() == RECENT_RELEASES_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(release);
+    }
+
+    /// Returns a floor that covers every release of this line.
+    fn floor_for(&self, line: LineId, stored_floor: u64) -> u64 {
+        if self.0.iter().any(|release| release.line == line) {
+            return stored_floor;
+        }
+        self.0.front().map_or(stored_floor, |oldest| oldest.floor_before)
+    }
+}
+
 struct Stored {
     mark: Option<u64>,
     floor: u64,
@@ -33,7 +63,8 @@ pub(super) async fn deliver<A: Durable>(
 ) -> Result<Response, Response> {
     let instance = instance_of(cx);
     let Stored { mark, floor } = instance.read_mark(line).await?;
-    if stamp <= FLOOR_MIN || (mark.is_none() && stamp <= floor) {
+    let line_floor = instance.state.lock().book().releases.floor_for(line, floor);
+    if stamp <= FLOOR_MIN || (mark.is_none() && stamp <= line_floor) {
         return Err(Response::Stale { floor });
     }
 
@@ -54,6 +85,7 @@ impl Instance {
         stamp: u64,
     ) -> Result<Response, Response> {
         let Stored { mark, floor } = self.read_mark(line).await?;
+        self.state.lock().book().releases.add(Release { line, floor_before: floor });
         if stamp <= FLOOR_MIN || (mark.is_none() && stamp <= floor) {
             return Ok(Response::Done);
         }

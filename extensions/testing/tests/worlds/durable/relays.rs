@@ -55,6 +55,27 @@ fn hosts_with_default_tables_exchange_messages() {
 }
 
 #[test]
+fn a_busy_store_does_not_block_the_messages_of_a_distant_one() {
+    seeds(1).run(async |world| {
+        let startup = async |builder: NodeBuilder| builder.start().await;
+        let [a, b, c] = world.start(["a", "b", "c"], startup).await?;
+        for (node, kind) in [(&a, "a"), (&b, "b"), (&c, "c")] {
+            host(node, kind).await?;
+        }
+        sleep(secs(12)).await;
+        world.delay(&b, &c, ms(25)..=ms(30));
+
+        at(&b, "b").tell(at(&b, "c"), 0, 1).await?;
+        for number in 100..130 {
+            at(&a, "a").tell(at(&a, "c"), number, 1).await?;
+            sleep(ms(60)).await;
+        }
+        assert!(at(&c, "c").notes().await?.contains(&0));
+        Ok(())
+    });
+}
+
+#[test]
 #[ignore = "second tier"]
 fn messages_between_stores_of_either_format_arrive_once_and_in_order_despite_crashes() {
     for has_rows in [true, false] {
