@@ -58,7 +58,7 @@ impl Busy {
             Ending::CallByPid => _ = cx.task(cx.pid().count().into_future()),
             Ending::SendToPid => cx.send(&Ref::<Self>::to(cx.pid())).work_unasked(ending),
             Ending::SendToGroup => {
-                cx.send(&node.groups().get::<Self>("all", Pick::Random)).work_unasked(ending)
+                cx.send(&node.groups().get::<Self>("all", Pick::Random)).work_unasked(ending);
             }
             Ending::SentCall => drop(Ref::<Self>::to(cx.pid()).work(ending).send()),
             Ending::BadAddress => cx.send(&account(&node, "")).deposit(1),

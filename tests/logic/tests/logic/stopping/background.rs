@@ -20,7 +20,7 @@ struct Source(Pid<Stage>);
 
 #[actor]
 impl Source {
-    fn init(stage: Pid<Stage>, begin: fn(&mut Cx<Source>), cx: &mut Cx<Self>) -> Self {
+    fn init(stage: Pid<Stage>, begin: fn(&mut Cx<Self>), cx: &mut Cx<Self>) -> Self {
         begin(cx);
         Self(stage)
     }
