@@ -31,7 +31,7 @@ impl Groups {
     ///
     /// While the group has no member, calls wait until their timeout and then fail with `Unavailable`. Casts wait for 30 s,
     /// and then become [dead letters](Node::dead_letters); that time does not run while a supervisor on the sender's node
-    /// is restarting a member. All members must be of type `A`: a message that is picked for
+    /// is restarting a member. All members must be of type `A`, or implement that interface: a message that is picked for
     /// another actor fails with `Mismatch` or `BadMessage`.
     #[doc(alias("pool", "load balancing"))]
     #[must_use]

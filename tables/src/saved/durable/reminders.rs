@@ -52,7 +52,7 @@ pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) ->
     instance_of(cx).state.lock().book().tickets.retain(|ticket| !is_changed(&ticket.reminder));
 }
 
-/// Adds the cancellation of all reminders to the turn. An actor on a node without `Reminders` cannot have set any.
+/// Adds the cancellation of all reminders to the turn. A node without `Reminders` cannot reach them, and sets none.
 pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
     if let Some(cancel) = cx.node().find_extension::<CancelReminders>() {
         let key = instance_of(cx).key.clone();
