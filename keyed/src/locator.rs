@@ -140,6 +140,14 @@ impl Locator for KeyLocator {
         self.check_key(key).map_err(|error| RefError::BadAddress(error.to_string()))
     }
 
+    fn for_any_type(&self) -> Option<Arc<dyn Locator>> {
+        Some(Arc::new(Self { actor: "", ..self.clone() }))
+    }
+
+    fn check_type(&self, actor: &str) -> Result<(), String> {
+        self.routes.as_ref().map_or(Ok(()), |routes| routes.check_type(actor))
+    }
+
     fn locate<'a>(&'a self, key: &'a str, need: Need) -> BoxFuture<'a, Result<Location, RefError>> {
         Box::pin(self.find(key, need))
     }

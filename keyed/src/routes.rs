@@ -91,6 +91,14 @@ impl Routes {
         self.changes.next(shard_of(key, shards).into())
     }
 
+    /// Fails if the hosts are known to run another actor type than the one with this wire name.
+    pub(crate) fn check_type(&self, actor: &str) -> Result<(), String> {
+        match &*self.shape.read() {
+            Some(Ok(shape)) if shape.actor != actor => Err(wrong_type(shape, actor)),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Looks up a key of the actor type with this wire name, or of any type if the name is empty.
     pub(crate) fn owner(&self, actor: &str, key: &str) -> Result<Owner, RefError> {
         let shard = match &*self.shape.read() {
@@ -98,12 +106,7 @@ impl Routes {
             Some(Ok(shape)) if shape.actor == actor || actor.is_empty() => {
                 shard_of(key, shape.slots)
             }
-            Some(Ok(shape)) => {
-                return Err(RefError::Mismatch(format!(
-                    "the hosting nodes run the actor {}, but the caller expects {actor}",
-                    shape.actor
-                )));
-            }
+            Some(Ok(shape)) => return Err(RefError::Mismatch(wrong_type(shape, actor))),
             Some(Err(mismatch)) => return Err(RefError::Mismatch(mismatch.to_string())),
         };
         let Some(known) = self.shards.get(&shard) else { return Ok(Owner::None) };
@@ -114,4 +117,8 @@ impl Routes {
             Route::Free | Route::Moving => Owner::Moving,
         })
     }
+}
+
+fn wrong_type(shape: &Shape, expected: &str) -> String {
+    format!("the hosting nodes run the actor {}, but the caller expects {expected}", shape.actor)
 }

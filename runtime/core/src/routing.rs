@@ -13,6 +13,7 @@
 //! | `into_ref` | the conversions to a `Ref` |
 //! | `detour` | another way for the calls of one `Ref` |
 //! | `address` | the routers of a node, by kind and key |
+//! | `sharing` | the types of `Ref` that use the same routers |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
 //! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
@@ -48,6 +49,7 @@ pub(crate) mod remote_names;
 pub(crate) mod reservation;
 pub(crate) mod returns;
 pub(crate) mod router;
+mod sharing;
 mod shutdown;
 mod starts;
 pub(crate) mod supervised_groups;

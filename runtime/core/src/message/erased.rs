@@ -174,7 +174,7 @@ pub(crate) trait AnyMessage: Any + Send {
     /// Moves the message to [`Actor::refuse`].
     fn refuse(&mut self, error: CallError);
 
-    /// Moves the message into the mailbox of an actor that accepts its type, unless that refuses it.
+    /// Moves the message into an actor's mailbox, unless that refuses it. A mailbox is closed to messages of a wrong type.
     fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>>;
 
     /// Moves the message to the end of a queue of its type.
@@ -295,7 +295,9 @@ impl<A: Actor> AnyMessage for Typed<A> {
             return adapter.offer(self, to);
         }
 
-        let Some(cell) = (to as &dyn Any).downcast_ref::<ActorCell<A>>() else { other_type() };
+        let Some(cell) = (to as &dyn Any).downcast_ref::<ActorCell<A>>() else {
+            return Err(Refused::Closed(()));
+        };
         let (message, refused) = match cell.offer(self.take(), 0) {
             Ok(()) => return Ok(()),
             Err(Refused::Full(message)) => (message, Refused::Full(())),

@@ -11,7 +11,7 @@ use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
 use crate::life::arrival::Cast;
 use crate::message::call::CALL_TIMEOUT_MAX;
-use crate::message::erased::{AnyMessage, Typed};
+use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
@@ -164,8 +164,7 @@ impl Broadcast {
         message: &A::Message,
     ) -> Result<Self, CastError> {
         let Some(MethodId { key, check, encoding, .. }) = method else {
-            let why = "a `#[local]` method works only on the actor's own node";
-            return Err(CastError::BadMessage(why.to_owned()));
+            return Err(cannot_broadcast(ActorType::of::<A>(), A::method_index(message)));
         };
 
         let mut out = Envelope::default();
@@ -180,6 +179,18 @@ impl Broadcast {
         encoded.map_err(|error| CastError::BadMessage(out.take_refusal(&error)))?;
         Ok(Self { key, check, payload: out.into() })
     }
+}
+
+/// The error for a method that has no key among those of its actor type.
+#[cold]
+fn cannot_broadcast(actor: &ActorType, method: usize) -> CastError {
+    CastError::BadMessage(match actor.interface_with(method) {
+        Some(listed) => format!(
+            "a message of the interface `{}` must be broadcast without the actor's variant around it: use `cast_all::<dyn Trait>`",
+            (listed.proxy.name)()
+        ),
+        None => "a `#[local]` method works only on the actor's own node".to_owned(),
+    })
 }
 
 /// The check that goes with the key of [`encode_cast`].

@@ -139,7 +139,7 @@ impl ChildReporter {
         });
         let space = Space::Private(node.instance().clone(), instance.number);
         let space =
-            node.new_space(actor, space, locator(node, actor, Box::new(Arc::clone(&instance))));
+            node.new_space(actor, space, locator(node, actor, Arc::new(Arc::clone(&instance))));
 
         let address = space.address(id);
         if let Ok(router) = address.router(actor) {
@@ -179,22 +179,23 @@ impl Node {
 
     fn local_names(&self, actor: &'static ActorType) -> AddressSpace {
         let space = Space::LocalNames(self.instance().clone());
-        self.shared_space(actor, space, &mut || Some(locator(self, actor, Box::new(LocalNames))))
+        self.shared_space(actor, space, &mut || Some(locator(self, actor, Arc::new(LocalNames))))
     }
 }
 
 fn locator(
     node: &Node,
     actor: &'static ActorType,
-    instances: Box<dyn Instances>,
+    instances: Arc<dyn Instances>,
 ) -> Arc<dyn Locator> {
-    Arc::new(LocalLocator { node: node.clone(), actor, instances })
+    Arc::new(LocalLocator { node: node.clone(), actor: Some(actor), instances })
 }
 
 struct LocalLocator {
     node: Node,
-    actor: &'static ActorType,
-    instances: Box<dyn Instances>,
+    /// The type that an instance must accept, if any.
+    actor: Option<&'static ActorType>,
+    instances: Arc<dyn Instances>,
 }
 
 impl LocalLocator {
@@ -202,9 +203,10 @@ impl LocalLocator {
         let Some(pid) = self.instances.current(&self.node, key)? else { return Ok(None) };
         let cell = self.node.cell_of(&pid).and_then(AnyCell::into_record);
         if let Some(cell) = cell
-            && !cell.actor_type().accepts(self.actor)
+            && let Some(actor) = self.actor
+            && !cell.actor_type().accepts(actor)
         {
-            return Err(RefError::Mismatch(self.actor.mismatch(cell.core())));
+            return Err(RefError::Mismatch(actor.mismatch(cell.core())));
         }
         Ok(Some(Location { pid, has_started: true, version: 0, until: None }))
     }
@@ -216,6 +218,11 @@ impl Locator for LocalLocator {
             Err(error @ (RefError::BadAddress(_) | RefError::Mismatch(_))) => Err(error),
             Ok(_) | Err(_) => Ok(()),
         }
+    }
+
+    fn for_any_type(&self) -> Option<Arc<dyn Locator>> {
+        let instances = Arc::clone(&self.instances);
+        Some(Arc::new(Self { node: self.node.clone(), actor: None, instances }))
     }
 
     fn locate_now(&self, key: &str) -> Option<Location> {

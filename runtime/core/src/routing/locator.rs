@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -47,6 +48,20 @@ pub trait Locator: Send + Sync + fmt::Debug {
     /// # Errors
     /// `BadAddress`.
     fn check(&self, key: &str) -> Result<(), RefError>;
+
+    /// Returns a locator that finds instances of any actor type, unless this one does.
+    fn for_any_type(&self) -> Option<Arc<dyn Locator>> {
+        None
+    }
+
+    /// Checks that the instances may have the actor type with this wire name.
+    ///
+    /// # Errors
+    /// Says which other type they are known to have.
+    fn check_type(&self, actor: &str) -> Result<(), String> {
+        let _ = actor;
+        Ok(())
+    }
 
     /// Returns the instance if it is known without asking another node.
     fn locate_now(&self, key: &str) -> Option<Location> {

@@ -178,6 +178,7 @@ trait AnyCall: Send {
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool;
 
     /// Moves the message into the mailbox. It comes back through the slot if the actor does not handle it.
+    /// If the actor has a wrong type, nothing is sent, and the answer is `NoProc`.
     fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration);
 
     /// `adapter` is set if the message was wrapped for the actor that has given it back.
@@ -236,7 +237,7 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         {
             *field = reply.returnable(slot);
         }
-        if self.outlasts_overload() {
+        if self.outlasts_overload() && to.actor_type().accepts(ActorType::of::<A>()) {
             self.pending = Some(PendingCall::local_exempt(to, &mut self.message, answer, timeout));
         } else if const { A::PROXY_FOR.is_some() }
             && let Some(adapter) = to.actor_type().adapter_for(ActorType::of::<A>())
@@ -298,16 +299,17 @@ async fn follow(
     let called = call.message().called();
     let actor = call.message().actor_type();
     let mut method = counted_as.map_or(called, |index| called.with_index(index.into()));
-    let router = target.router(actor).inspect_err(|error| {
-        if let Some(node) = target.node() {
-            method.report_failure(node, target, Failure { kind: error.kind(), why: error });
-        }
+    let Some(address) = target.bound() else { return Err(target.unbound_error()) };
+    let router = address.router(actor).inspect_err(|error| {
+        let failure = Failure { kind: error.kind(), why: error };
+        method.report_failure(&address.context().node, target, failure);
     })?;
-    if let Some(listed) = router.context.actor.implementation_of(actor) {
-        method = method.of_implementer(router.context.actor, listed.first);
+    let space = address.space();
+    if let Some(listed) = space.actor.implementation_of(actor) {
+        method = method.of_implementer(space.actor, listed.first);
     }
 
-    let sample = method.sample(&router.context.timings);
+    let sample = method.sample(&space.timings);
     let mut outcome = Outcome { router, method, sample, is_known: false };
     let find_max = if target.has_deadline() { timeout } else { timeout.min(REF_TIMEOUT_DEFAULT) };
     let mut answer = match &router.mode {
@@ -367,13 +369,14 @@ async fn send(
         {
             Err(CallError::NoProc) => {}
             Err(CallError::Overloaded) if host.home().is_closed_or_closing() => {}
-            answer => return Ok(answer?),
+            answer => return answer.map_err(|error| explain(router, call, None, error)),
         }
     }
     loop {
         let Turn { instance, hold } = if let Some(instance) = bound.take() {
             Turn::at_once(instance)
         } else {
+            router.check_type(call.message().actor_type(), None).map_err(RefError::Mismatch)?;
             refuse_if_ancestor(router, None)?;
             let finding = timeout_at(found_by, find(router, need, is_detached));
             let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
@@ -392,7 +395,7 @@ async fn send(
             }
         };
         if let Some(answer) = attempt(&instance, call, left, hold).await {
-            return Ok(answer?);
+            return answer.map_err(|error| explain(router, call, Some(&instance), error));
         }
         if call.message().actor_type().is_proxy() {
             instance.check_type(call.message()).map_err(RefError::Mismatch)?;
@@ -406,6 +409,22 @@ async fn send(
             return Err(RefError::Unavailable(address()));
         }
     }
+}
+
+/// Returns `Mismatch` if a call was refused because of its type, and otherwise its own error.
+#[cold]
+fn explain(
+    router: &Router,
+    call: &dyn AnyCall,
+    to: Option<&Instance>,
+    error: CallError,
+) -> RefError {
+    if matches!(error, CallError::NoProc | CallError::BadMessage(_))
+        && let Err(why) = router.check_type(call.message().actor_type(), to)
+    {
+        return RefError::Mismatch(why);
+    }
+    error.into()
 }
 
 async fn find(router: &Arc<Router>, need: Need, is_detached: bool) -> Result<Turn, RefError> {
@@ -436,6 +455,7 @@ async fn send_once(
 
 /// Sends the first call to a key through its host, and returns that host. Returns `None` if nothing was sent.
 fn relay(router: &Router, call: &mut dyn AnyCall, timeout: Duration) -> Option<AnyPid> {
+    router.check_type(call.message().actor_type(), None).ok()?;
     let request = router.relay(call.message())?;
     if call.send_relayed(&request, timeout) { Some(request.host) } else { None }
 }

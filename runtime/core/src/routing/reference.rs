@@ -15,7 +15,7 @@ use super::fixed::Lifetime;
 use super::into_ref::IntoRef;
 use super::locator::Namespace;
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
-use super::router::{Instance, Router};
+use super::router::Router;
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
@@ -70,6 +70,7 @@ use crate::remote::reserved_refs;
 /// them after later messages of their sender.
 ///
 /// The queues of one kind, or of one actor type's names in a scope, share a limit of 65,536 casts or 64 MiB on each node.
+/// Interfaces and their implementers count as one type.
 /// One address can queue at most 24,576 casts or 24 MiB, and less while others have long queues.
 ///
 /// Before an instance moves or is passivated, it waits for the replies that its tasks and timers owe. Meanwhile it handles
@@ -80,8 +81,8 @@ use crate::remote::reserved_refs;
 /// # Interfaces
 ///
 /// A `Ref<dyn Trait>` addresses any actor that implements a trait with [`#[actor]`](macro@crate::actor#interfaces). Get one from
-/// [`Ref::to`], or pass `dyn Trait` as the type of a lookup. One that was looked up or decoded has a queue of its own, so its
-/// queued casts are not ordered with messages through the `Ref` of the actor's type, or through a conversion of that.
+/// [`Ref::to`], or pass `dyn Trait` as the type of a lookup. A sender's messages to one address keep their order across the
+/// actor's type and its interfaces.
 ///
 /// # Queued casts
 ///
@@ -266,11 +267,12 @@ impl Target {
     /// See [`Ref::pid`].
     pub async fn pid<A: Actor>(&self) -> Result<Pid<A>, RefError> {
         let router = self.router(ActorType::of::<A>())?;
+        router.check_lookup::<A>(None)?;
         let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.look_up());
         found
             .await
             .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
-            .map(Instance::typed)
+            .and_then(|instance| router.typed_pid(instance))
     }
 
     pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
@@ -282,24 +284,35 @@ impl Target {
     /// The node from which the target is used, unless it is unbound.
     #[must_use]
     pub fn node(&self) -> Option<&Node> {
-        match &self.0 {
-            Place::Bound(address) | Place::WithoutDeadline(address) => {
-                Some(&address.context().node)
-            }
-            Place::Diverted(diverted) => diverted.target.node(),
-            Place::Unbound(_) => None,
-        }
+        Some(&self.bound()?.context().node)
     }
 
     pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => address.router(actor),
             Place::Diverted(diverted) => diverted.target.router(actor),
-            Place::Unbound(_) => Err(RefError::BadAddress(format!(
-                "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
-                 With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
-            ))),
+            Place::Unbound(_) => Err(self.unbound_error()),
         }
+    }
+
+    #[inline]
+    pub(super) fn bound(&self) -> Option<&Address> {
+        let mut target = self;
+        loop {
+            match &target.0 {
+                Place::Bound(address) | Place::WithoutDeadline(address) => return Some(address),
+                Place::Diverted(diverted) => target = &diverted.target,
+                Place::Unbound(_) => return None,
+            }
+        }
+    }
+
+    #[cold]
+    pub(super) fn unbound_error(&self) -> RefError {
+        RefError::BadAddress(format!(
+            "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
+             With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
+        ))
     }
 
     pub(super) const fn has_deadline(&self) -> bool {

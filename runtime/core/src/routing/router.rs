@@ -92,7 +92,7 @@ pub(super) struct Binding {
     is_unconfirmed: AtomicBool,
 }
 
-/// A [`Pid`] of the router's actor type.
+/// A [`Pid`] of the router's actor type, or of any type if the router is shared.
 #[derive(Clone)]
 pub(super) enum Instance {
     Local(Arc<dyn ActorRecord>),
@@ -104,6 +104,13 @@ impl Instance {
     pub(super) fn of(node: &Node, actor: &ActorType, pid: &AnyPid) -> Self {
         let cell = node.cell_of(pid).and_then(AnyCell::into_record);
         match cell.filter(|cell| cell.actor_type().accepts(actor)) {
+            Some(cell) => Self::Local(cell),
+            None => Self::Remote(node.bind(pid)),
+        }
+    }
+
+    fn of_any_type(node: &Node, pid: &AnyPid) -> Self {
+        match node.cell_of(pid).and_then(AnyCell::into_record) {
             Some(cell) => Self::Local(cell),
             None => Self::Remote(node.bind(pid)),
         }
@@ -187,8 +194,12 @@ impl Router {
     }
 
     pub(super) fn bind(&self, location: Location) -> Arc<Binding> {
-        let Context { node, actor, locator, .. } = &*self.context;
-        let instance = Instance::of(node, actor, &location.pid);
+        let Context { node, actor, shared_by, locator, .. } = &*self.context;
+        let instance = if shared_by.is_some() {
+            Instance::of_any_type(node, &location.pid)
+        } else {
+            Instance::of(node, actor, &location.pid)
+        };
         let is_unconfirmed = instance.may_be_starting() && locator.needs_start_check(&self.key);
         Arc::new(Binding { instance, location, is_unconfirmed: is_unconfirmed.into() })
     }
@@ -396,9 +407,9 @@ impl Router {
             message.discard();
             match unsent {
                 Unsent::Full | Unsent::QueueFull => {
-                    let Context { node, actor, .. } = &*self.context;
+                    let actor = (message.actor_type().name)();
                     let address = self.context.address_of(&self.key);
-                    node.report_problem(Loss::MailboxFull.problem((actor.name)(), &address));
+                    self.context.node.report_problem(Loss::MailboxFull.problem(actor, &address));
                     CastError::Overloaded
                 }
                 Unsent::Closed => CastError::NoProc,
@@ -509,7 +520,9 @@ impl Router {
                 drop(route);
                 return message.offer(&**cell).map_err(|refused| match refused {
                     Refused::Full(()) => Unsent::Full,
-                    Refused::Closed(()) => Unsent::Closed,
+                    Refused::Closed(()) => {
+                        self.check_cast(message, Some(to)).err().unwrap_or(Unsent::Closed)
+                    }
                 });
             }
             Instance::Remote(any) if !any.is_local() => any,
@@ -543,7 +556,14 @@ impl Router {
         })
     }
 
+    #[inline(never)]
+    fn check_cast(&self, message: &dyn AnyMessage, to: Option<&Instance>) -> Result<(), Unsent> {
+        self.check_type(message.actor_type(), to)
+            .map_err(|why| Unsent::Invalid(CastError::BadMessage(why)))
+    }
+
     fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        self.check_cast(message, None)?;
         if !self.casting().share.has_room() {
             return Err(Unsent::QueueFull);
         }
@@ -615,7 +635,9 @@ impl Router {
     ) {
         let node = &self.context.node;
         let cast = Cast { key, check: Check::default(), payload };
-        let message = match decode_cast(self.context.actor, node, node.own_peer(), cast) {
+        let declaring = self.context.shared_by.as_ref().and_then(|types| types.declaring(cast));
+        let actor = declaring.unwrap_or(self.context.actor);
+        let message = match decode_cast(actor, node, node.own_peer(), cast) {
             Ok(message) => message,
             Err(error) => {
                 let reason = DeadLetterReason::BadMessage(error.to_string());

@@ -104,8 +104,11 @@ impl Route {
 
     /// The route of a node that has received the interface in a message, and does not know the actor's type.
     pub(crate) fn received(&self) -> Self {
-        let to = Target::Interface(Interface(self.converted().0.bind(&self.from)));
-        Self { from: self.from.clone(), to }
+        let converted = self.converted().0;
+        // A local name cannot be sent, so it is looked up.
+        let by_name = self.from.get(NAME);
+        let interface = if converted == by_name { by_name } else { converted.bind(&self.from) };
+        Self { from: self.from.clone(), to: Target::Interface(Interface(interface)) }
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) enum Kind {
     HastyCall,
     /// A call whose future is soon dropped.
     AbandonedCall,
-    /// A call with `send()`, which is awaited only after further casts.
+    /// A call with `send()`, which further casts follow at once.
     SentCall,
     Stream,
 }
@@ -161,8 +161,12 @@ impl Senders {
 impl Sender {
     async fn send(&mut self, kind: Kind) {
         let Message { id, padding, timeout: limit, sent_at } = self.enter(kind);
-        let converted = Target::Interface(self.route.converted());
-        let to = if self.random.below(3) == 0 { &converted } else { &self.route.to };
+        let to = &match self.random.below(4) {
+            0 => Target::Interface(self.route.converted()),
+            1 => self.route.received().to,
+            _ => self.route.to.clone(),
+        };
+        let mut answered_at = None;
         let outcome = match kind {
             Kind::Cast => of_cast(through!(to, |worker| worker.note(id, padding))),
             Kind::WaitingCast => {
@@ -179,8 +183,13 @@ impl Sender {
             Kind::SentCall => through!(to, |worker| {
                 let pending = worker.echo(id, padding).timeout(limit).send();
                 Box::pin(self.send(Kind::Cast)).await;
-                Box::pin(self.send(Kind::WaitingCast)).await;
-                of_call(id, pending.await)
+                let answer = async {
+                    let reply = pending.await;
+                    answered_at = Some(Instant::now());
+                    reply
+                };
+                let ((), reply) = tokio::join!(Box::pin(self.send(Kind::WaitingCast)), answer);
+                of_call(id, reply)
             }),
             Kind::Stream => through!(to, |worker| {
                 of_stream(id, worker.count_from(id, padding).timeout(limit).await).await
@@ -189,7 +198,7 @@ impl Sender {
 
         let entry = &mut self.shared.ledger.lock().entries[id];
         entry.outcome = outcome;
-        entry.waited = sent_at.elapsed();
+        entry.waited = answered_at.unwrap_or_else(Instant::now) - sent_at;
     }
 
     fn enter(&mut self, kind: Kind) -> Message {

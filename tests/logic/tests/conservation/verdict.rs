@@ -79,8 +79,7 @@ impl Verdict<'_> {
         if entry.handled_by.len() > 1 {
             return Some("were handled twice");
         }
-        // A sent call is awaited only after a waiting cast.
-        let has_deadline = !matches!(entry.kind, Kind::WaitingCast | Kind::SentCall);
+        let has_deadline = entry.kind != Kind::WaitingCast;
         if has_deadline && entry.waited > entry.timeout + self.case.clock.tolerance() {
             return Some("ended after their deadline");
         }
@@ -171,8 +170,10 @@ impl Verdict<'_> {
         let mut latest = BTreeMap::new();
         for &id in &self.ledger.handled {
             let entry = &entries[id];
-            // The first instance may have refused this call, which was then sent again.
-            if entry.kind == Kind::SentCall && !is_calm(entry) && entry.handled_by != [0] {
+            // A repeated call may be late, but never early.
+            if may_be_repeated(entry)
+                && latest.get(&entry.sender).is_some_and(|previous| *previous > id)
+            {
                 continue;
             }
 
@@ -182,7 +183,9 @@ impl Verdict<'_> {
             }
 
             let is_skipped = |cast: &&Entry| cast.sender == entry.sender && cast.is_lost_cast();
+            // A repeated call outlives the mailbox in which the casts behind it were dropped.
             if entries[previous].handled_by == entry.handled_by
+                && !may_be_repeated(&entries[previous])
                 && let Some(skipped) = entries[previous..id].iter().find(is_skipped)
             {
                 return Err(format!("a running instance skipped {skipped:?}"));
@@ -266,6 +269,11 @@ impl Verdict<'_> {
 
 fn is_calm(entry: &Entry) -> bool {
     matches!(entry.sent_in, Phase::Before | Phase::After)
+}
+
+/// Whether the first instance may have refused a sent call, which was then sent again.
+fn may_be_repeated(entry: &Entry) -> bool {
+    entry.kind == Kind::SentCall && !is_calm(entry) && entry.handled_by != [0]
 }
 
 fn is_unhandled_with(entry: &Entry, kind: &str) -> bool {

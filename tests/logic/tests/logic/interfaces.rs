@@ -110,6 +110,8 @@ async fn a_group_may_have_members_of_several_types() {
 
     let greeting = MemberMessage::Deliver { line: "hi".into() };
     a.groups().cast_all::<dyn Member>("members", &greeting).unwrap();
+    let wrapped = a.groups().cast_all::<Socket>("members", &chat::SocketMessage::Member(greeting));
+    assert_fails!(wrapped, CastError::BadMessage(why) if why.contains("interface `chat.member`"));
     sleep(secs(1)).await;
 
     let members = a.groups().member_refs::<dyn Member>("members");

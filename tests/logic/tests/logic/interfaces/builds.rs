@@ -3,11 +3,11 @@
 use starlings::actors::Remote as _;
 use starlings::prelude::*;
 use starlings_fixtures::world::{mesh, simulate};
-use starlings_fixtures::{assert_fails, paused, secs};
+use starlings_fixtures::{assert_fails, paused, secs, supervise};
 use starlings_testing::{Schemas, Verdict};
 use tokio::time::sleep;
 
-use super::chat::{Bot, Member, Moderated, Socket};
+use super::chat::{Bot, Member, MemberMethods as _, Moderated, Socket, history};
 
 #[actor(name = "chat.member")]
 trait ChangedMember {
@@ -53,6 +53,61 @@ impl EarlierModerated for Parrot {
     fn say(&self, line: String) -> String {
         line
     }
+}
+
+#[actor(name = "chat.bell")]
+trait Bell {
+    #[cast]
+    fn ring(&self);
+}
+
+struct Tower;
+
+#[actor(name = "chat.tower", implements(Bell))]
+impl Tower {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    fn open(&self) {}
+
+    #[call]
+    fn climb(&self) {}
+}
+
+#[actor]
+impl Bell for Tower {
+    fn ring(&self) {}
+}
+
+#[test]
+fn refs_of_several_types_keep_one_order_and_those_of_a_wrong_type_fail_alone() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
+        supervise(&a, Keyed::<Socket>::by(|_| ()).into_child("sockets")).await;
+
+        for (key, from) in [("local", &a), ("remote", &b)] {
+            let tower = from.keyed::<Tower>("sockets").get(key);
+            let bell = from.keyed::<dyn Bell>("sockets").get(key);
+            let member = from.keyed::<dyn Member>("sockets").get(key);
+            let socket = from.keyed::<Socket>("sockets").get(key);
+            assert_fails!(tower.climb().await, RefError::Mismatch(_));
+            assert_fails!(tower.open(), CastError::BadMessage(_));
+
+            member.deliver("0".into()).unwrap();
+            bell.ring().unwrap();
+            socket.deliver("1".into()).unwrap();
+            member.deliver("2".into()).unwrap();
+            assert_eq!(history(&Ref::to(&socket)).await, "0 1 2");
+
+            assert_fails!(tower.climb().await, RefError::Mismatch(_));
+            assert_fails!(tower.climb().send().await, RefError::Mismatch(_));
+            assert_fails!(tower.pid().await, RefError::Mismatch(_));
+            assert_eq!(tower.open().is_err(), key == "local");
+            assert_eq!(history(&member).await, "0 1 2");
+        }
+    });
 }
 
 #[tokio::test(start_paused = true)]
