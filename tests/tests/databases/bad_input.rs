@@ -48,7 +48,7 @@ fn a_parameter_that_is_not_obeyed_is_named_in_a_warning() -> Fallible {
         ("redis://cache?password=x&s3cret=1", Some("(hidden)")),
     ] {
         let log = Log::capture();
-        if url.starts_with("redis") {
+        if url.starts_with("redis") || url.starts_with("valkey") {
             Redis::new(url)?;
         } else {
             Postgres::new(url)?;
