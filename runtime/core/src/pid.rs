@@ -76,6 +76,7 @@ impl AnyPid {
         self.home.is_own()
     }
 
+    /// The peer that stands for the actor's node, which may be this node.
     pub(crate) fn home(&self) -> &Arc<Peer> {
         self.home.original.as_ref().unwrap_or(&self.home)
     }
@@ -99,11 +100,10 @@ impl Hash for AnyPid {
 
 impl Ord for AnyPid {
     fn cmp(&self, other: &Self) -> Ordering {
-        let by_serial = || self.serial.cmp(&other.serial);
         if Arc::ptr_eq(self.home(), other.home()) {
-            return by_serial();
+            return self.serial.cmp(&other.serial);
         }
-        self.instance().cmp(other.instance()).then_with(by_serial)
+        self.instance().cmp(other.instance()).then_with(|| self.serial.cmp(&other.serial))
     }
 }
 
@@ -137,6 +137,13 @@ pub struct PidParseError {
     text: String,
 }
 
+impl PidParseError {
+    /// Quotes only the start of the text, which may be of any length.
+    fn new(text: &str) -> Self {
+        Self { text: text.chars().take(64).collect() }
+    }
+}
+
 /// The parts of a pid in text form.
 ///
 /// The form `<0.serial>` has no node, and only the long form `<node#incarnation.serial>` has an incarnation.
@@ -150,24 +157,28 @@ pub struct PidText {
     pub serial: u64,
 }
 
+impl PidText {
+    fn parse(text: &str) -> Option<Self> {
+        let inner = text.trim().strip_prefix('<')?.strip_suffix('>')?;
+        let (node_text, serial) = inner.rsplit_once('.')?;
+        let serial = serial.parse().ok()?;
+        if node_text == "0" {
+            return Some(Self { node: None, incarnation: None, serial });
+        }
+
+        let (node, incarnation) = match node_text.split_once('#') {
+            Some((node, incarnation)) => (node, Some(Incarnation(incarnation.parse().ok()?))),
+            None => (node_text, None),
+        };
+        Some(Self { node: Some(node.parse().ok()?), incarnation, serial })
+    }
+}
+
 impl FromStr for PidText {
     type Err = PidParseError;
 
     fn from_str(text: &str) -> Result<Self, PidParseError> {
-        let parse = || {
-            let inner = text.trim().strip_prefix('<')?.strip_suffix('>')?;
-            let (node_text, serial) = inner.rsplit_once('.')?;
-            let serial = serial.parse().ok()?;
-            if node_text == "0" {
-                return Some(Self { node: None, incarnation: None, serial });
-            }
-            let (node, incarnation) = match node_text.split_once('#') {
-                Some((node, incarnation)) => (node, Some(Incarnation(incarnation.parse().ok()?))),
-                None => (node_text, None),
-            };
-            Some(Self { node: Some(node.parse().ok()?), incarnation, serial })
-        };
-        parse().ok_or_else(|| PidParseError { text: text.chars().take(64).collect() })
+        Self::parse(text).ok_or_else(|| PidParseError::new(text))
     }
 }
 
@@ -182,7 +193,7 @@ impl FromStr for AnyPid {
             (Some(node), Some(incarnation)) => {
                 Ok(Self::unbound(NodeInstance { node, incarnation }, parsed.serial))
             }
-            _ => Err(PidParseError { text: text.chars().take(64).collect() }),
+            _ => Err(PidParseError::new(text)),
         }
     }
 }
@@ -228,8 +239,11 @@ pub struct Pid<A: Actor> {
 /// precedence; write `(*pid).waiting()` to call the one here.
 pub struct PidExtras<A: Actor>(pub(crate) Locality<A>);
 
+/// How a typed pid reaches its actor.
 pub(crate) enum Locality<A: Actor> {
+    /// Directly, through the actor's mailbox.
     Local(Arc<ActorCell<A>>),
+    /// Through the actor's node. A pid of this node has this form too if no actor of type `A` was found for it.
     Remote(AnyPid),
 }
 
@@ -244,10 +258,11 @@ impl<A: Actor> Pid<A> {
     /// of a remote actor is not checked, but its node answers a message that does not match with `BadMessage`.
     pub(crate) fn typed(any: AnyPid) -> Self {
         let cell = any.home().local_cell(any.serial()).and_then(ActorCell::downcast);
-        Self {
-            extras: PidExtras(cell.map_or(Locality::Remote(any), Locality::Local)),
-            redirect: None,
-        }
+        let locality = match cell {
+            Some(cell) => Locality::Local(cell),
+            None => Locality::Remote(any),
+        };
+        Self { extras: PidExtras(locality), redirect: None }
     }
 
     pub(crate) fn redirected(self, to: Arc<Router>) -> Self {

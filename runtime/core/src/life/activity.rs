@@ -121,9 +121,9 @@ impl Activity {
         }
     }
 
-    /// Whether the actor's turn is over. An overrun shows that a method has become slow since its last sample.
+    /// Whether the actor's time slice is over. An overrun shows that a method has become slow since its last sample.
     #[cold]
-    pub(crate) fn is_turn_over(&self) -> bool {
+    pub(crate) fn is_slice_over(&self) -> bool {
         turn::is_over(|overrun| self.note_time(overrun))
     }
 
@@ -158,7 +158,12 @@ impl Activity {
         let mut must_be_listed = false;
         for wait in begun {
             let Details { waits, is_listed, .. } = &mut **details.get_or_insert_default();
-            must_be_listed |= !std::mem::replace(is_listed, true);
+            if !*is_listed {
+                *is_listed = true;
+                must_be_listed = true;
+            }
+
+            // Ended waits are removed only when the list is full. Leaving room for as many again amortizes that.
             if waits.len() == waits.capacity() {
                 waits.retain(|wait| wait.strong_count() > 0);
                 waits.shrink_to(2 * waits.len() + 4);
@@ -250,7 +255,7 @@ impl Activity {
         let details = details.as_mut()?;
         let waits: Vec<_> = details.waits.iter().filter_map(Weak::upgrade).collect();
         details.is_listed = !waits.is_empty();
-        details.is_listed.then_some(waits)
+        if waits.is_empty() { None } else { Some(waits) }
     }
 
     fn running(&self) -> Option<&MethodTimings> {

@@ -47,13 +47,16 @@ pub(crate) struct Delivery<'a> {
 type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
 
 impl<A: Actor> ActorCell<A> {
+    /// Decodes the messages of `delivery`, and appends them to the mailbox.
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
         let mut messages = Arrived::with_capacity(delivery.casts.len());
         let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
             messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
             Ok(())
         });
+
         let Some(key) = delivery.paused else {
+            // Such a delivery has a single message, to which the overflow policy applies.
             if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
                 && let Err(refused) = self.offer(message, bytes)
@@ -62,6 +65,7 @@ impl<A: Actor> ActorCell<A> {
             }
             return Verdict::Go;
         };
+
         let arrival = Arrival {
             peer: delivery.source.from,
             key,
@@ -93,7 +97,9 @@ impl Delivery<'_> {
 
     #[inline]
     fn refuse_unaccepted(&mut self, count: usize) {
-        (0..count).for_each(|_| (self.on_refused)(CallError::NoProc));
+        for _ in 0..count {
+            (self.on_refused)(CallError::NoProc);
+        }
     }
 }
 
@@ -106,11 +112,12 @@ impl dyn ActorRecord {
         to: Option<ReceiverKey>,
         casts: &[Cast<'_>],
     ) -> Verdict {
-        let paused = to.filter(|_| !self.drops_messages());
+        let paused = if self.drops_messages() { None } else { to };
         let on_refused = &mut |error| self.note_refused(source, &error);
         if paused.is_some() {
             return self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
         }
+
         for casts in casts.chunks(1) {
             self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
         }
@@ -125,7 +132,7 @@ impl dyn ActorRecord {
         call: Cast<'_>,
         back: &Arc<RemoteCall>,
     ) -> Verdict {
-        match self.take_one(source, to, call, Some(RemoteReply(Arc::clone(back)))) {
+        match self.take_one(source, to, call, Some(RemoteReply { call: Arc::clone(back) })) {
             Ok(verdict) => {
                 back.enqueued();
                 verdict
@@ -149,7 +156,10 @@ impl dyn ActorRecord {
             Err(CallError::NoProc) => return None,
             Err(error) => error,
         };
-        if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff()) {
+
+        if let CallError::BadMessage(why) = &error
+            && let Some(handoff) = self.core().handoff()
+        {
             source.node.counters().note_refused();
             let reason = DeadLetterReason::BadMessage(why.clone());
             source.node.report_dead_letter(handoff.recipient(), "", &reason);
@@ -167,11 +177,16 @@ impl dyn ActorRecord {
         cast: Cast<'_>,
         back: Option<RemoteReply>,
     ) -> Result<Verdict, CallError> {
-        let (paused, mut refusal) = (Some(to).filter(|_| !self.drops_messages()), None);
+        let paused = if self.drops_messages() { None } else { Some(to) };
+        let mut refusal = None;
         let on_refused = &mut |error| refusal = Some(error);
         let verdict =
             self.accept(&mut Delivery { source, casts: &[cast], back, paused, on_refused });
-        refusal.map_or(Ok(verdict), Err)
+
+        match refusal {
+            Some(error) => Err(error),
+            None => Ok(verdict),
+        }
     }
 
     /// Whether the overflow policy drops messages. Under any other policy, a full mailbox still accepts messages from other
@@ -190,6 +205,7 @@ impl dyn ActorRecord {
         } else if *error != CallError::Overloaded {
             self.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
         }
+
         let pid = self.core().pid();
         tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
     }
@@ -203,8 +219,10 @@ pub(crate) fn decode_cast(
     cast: Cast<'_>,
 ) -> Result<Box<dyn AnyMessage>, CallError> {
     let mut message = None;
-    let keep: Decode<'_> =
-        &mut |method, payload, _| (actor.decode)(method, payload).map(|it| message = Some(it));
+    let keep: Decode<'_> = &mut |method, payload, _| {
+        message = Some((actor.decode)(method, payload)?);
+        Ok(())
+    };
     decoding::decode_from(Source { node, from }, || decode(actor, cast, None, keep))?;
     message.ok_or(CallError::NoProc)
 }
@@ -221,6 +239,7 @@ fn decode(
     };
 
     let Resolved { mut index, encoding, arguments } = resolved;
+    // The positional decoders of an actor or interface follow its declared ones.
     index += first * DECODERS_PER_METHOD;
     if encoding == Encoding::Positional {
         index += (among.methods)().len();
@@ -228,7 +247,7 @@ fn decode(
     if encoding != Encoding::Declared
         && let Some(back) = &back
     {
-        back.0.set_encoding(encoding);
+        back.call.set_encoding(encoding);
     }
     decoding::decode_value(|| keep(index, arguments, ReplyTo(back)))
         .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))

@@ -31,10 +31,15 @@ use crate::remote::sender::current_actor;
 thread_local! {
     /// The waits that have begun in the current poll, each with the serial of its actor. A child's `init` may be polled
     /// within its parent's poll.
-    static BEGUN: RefCell<Vec<(u64, Weak<Wait>)>> = const { RefCell::new(Vec::new()) };
+    static BEGUN: RefCell<Vec<BegunWait>> = const { RefCell::new(Vec::new()) };
     /// Whether `BEGUN` has entries. This is cheaper to read, because it has no destructor.
     static HAS_BEGUN: Cell<bool> = const { Cell::new(false) };
     static POLLED: Cell<Polled> = const { Cell::new(Polled::NOBODY) };
+}
+
+struct BegunWait {
+    actor: u64,
+    wait: Weak<Wait>,
 }
 
 /// The actor whose task a thread is polling. Serials are unique only on one node, and a process may have several.
@@ -119,6 +124,7 @@ impl Note {
         if POLLED.get() != Polled::on_node_of(callee, actor) {
             return None;
         }
+
         let since = coarsetime::Instant::now_without_cache_update();
         Some(Self { actor, callee: callee.serial(), awaited, since })
     }
@@ -126,7 +132,7 @@ impl Note {
     /// Returns `None` if the callee has exited.
     pub(crate) fn to_wait(self, node: &Node, deadline: DeadlineKey) -> Option<Arc<Wait>> {
         let callee = Callee::Local(node.cell(self.callee)?);
-        Some(Wait::new(self.actor, (callee, self.awaited), Some(deadline), self.since))
+        Some(Wait::new(self.actor, callee, self.awaited, Some(deadline), self.since))
     }
 }
 
@@ -157,13 +163,26 @@ impl Waiting {
         wake_by: WakeBy<'_>,
         describe: impl FnOnce() -> Option<(Callee, Awaited)>,
     ) {
-        let actor = current_actor();
-        // The actor may have passed the future to a task.
-        match self.0.as_ref().filter(|wait| Some(wait.actor) == actor) {
-            Some(wait) => wait.was_polled.store(true, Relaxed),
-            None => self.0 = actor.and_then(|actor| Wait::begin(actor, describe()?, wake_by)),
+        let Some(actor) = current_actor() else {
+            // The actor may have passed the future to a task.
+            self.0 = None;
+            return;
+        };
+
+        if let Some(wait) = &self.0
+            && wait.actor == actor
+        {
+            wait.was_polled.store(true, Relaxed);
+        } else if let Some((callee, awaited)) = describe() {
+            self.0 = Wait::begin(actor, callee, awaited, wake_by);
+        } else {
+            self.0 = None;
         }
-        if let (Some(wait), WakeBy::Waker(waker)) = (&self.0, wake_by) {
+
+        if let Some(wait) = &self.0
+            && let WakeBy::Waker(waker) = wake_by
+        {
+            // The binding makes the earlier waker drop after the lock is released.
             let _earlier = wait.waker.lock().replace(waker.clone());
         }
     }
@@ -189,7 +208,8 @@ impl Waiting {
 impl Wait {
     fn new(
         actor: u64,
-        (callee, awaited): (Callee, Awaited),
+        callee: Callee,
+        awaited: Awaited,
         deadline: Option<DeadlineKey>,
         since: coarsetime::Instant,
     ) -> Arc<Self> {
@@ -206,25 +226,41 @@ impl Wait {
         })
     }
 
-    fn begin(actor: u64, what: (Callee, Awaited), wake_by: WakeBy<'_>) -> Option<Arc<Self>> {
+    fn begin(
+        actor: u64,
+        callee: Callee,
+        awaited: Awaited,
+        wake_by: WakeBy<'_>,
+    ) -> Option<Arc<Self>> {
         let deadline = if let WakeBy::Deadline(key) = wake_by { key } else { None };
         let since = coarsetime::Instant::now_without_cache_update();
-        let wait = Self::new(actor, what, deadline, since);
-        let add = |begun: &RefCell<Vec<(u64, Weak<Self>)>>| {
+        let wait = Self::new(actor, callee, awaited, deadline, since);
+
+        let added = BEGUN.try_with(|begun| {
             let mut begun = begun.borrow_mut();
             // An actor with its own thread can make any number of blocking calls within one poll.
-            while begun.pop_if(|(_, earlier)| earlier.strong_count() == 0).is_some() {}
-            begun.push((actor, Arc::downgrade(&wait)));
-        };
-        // The thread may be exiting.
-        BEGUN.try_with(add).ok()?;
+            while begun.last().is_some_and(|earlier| earlier.wait.strong_count() == 0) {
+                begun.pop();
+            }
+            begun.push(BegunWait { actor, wait: Arc::downgrade(&wait) });
+        });
+        if added.is_err() {
+            // The thread is exiting.
+            return None;
+        }
+
         HAS_BEGUN.set(true);
         Some(wait)
     }
 
-    /// Counts a check for deadlocks. Returns the number of earlier ones, and whether the future was polled since the last.
-    pub(super) fn note_checked(&self) -> (u32, bool) {
-        (self.checks_count.fetch_add(1, Relaxed), self.was_polled.swap(false, Relaxed))
+    /// Counts a check for deadlocks, and returns the number of earlier ones.
+    pub(super) fn note_checked(&self) -> u32 {
+        self.checks_count.fetch_add(1, Relaxed)
+    }
+
+    /// Whether the future was polled since the previous call.
+    pub(super) fn take_was_polled(&self) -> bool {
+        self.was_polled.swap(false, Relaxed)
     }
 
     /// Returns `true` the first time.
@@ -240,7 +276,9 @@ impl Wait {
             }
             _ => self.waker.lock().clone(),
         };
-        waker.into_iter().for_each(wake);
+        if let Some(waker) = waker {
+            wake(waker);
+        }
     }
 }
 
@@ -267,12 +305,13 @@ pub(crate) fn collect<A: Actor>(actor: &ActorCell<A>) {
 fn move_waits(pid: &AnyPid, activity: &Activity) {
     let must_be_listed = BEGUN.try_with(|begun| {
         let mut begun = begun.borrow_mut();
-        let own = begun.extract_if(.., |(actor, _)| *actor == pid.serial());
-        let must_be_listed = activity.add_waits(own.map(|(_, wait)| wait));
-        begun.retain(|(_, wait)| wait.strong_count() > 0);
+        let own = begun.extract_if(.., |entry| entry.actor == pid.serial());
+        let must_be_listed = activity.add_waits(own.map(|entry| entry.wait));
+        begun.retain(|entry| entry.wait.strong_count() > 0);
         HAS_BEGUN.set(!begun.is_empty());
         must_be_listed
     });
+
     // Some of the library's own actors stay in one handler, and have calls in progress, for as long as they run.
     if must_be_listed == Ok(true) && !activity.is_built_in() {
         deadlocks::watch(pid);
@@ -302,10 +341,12 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
         ready!(turn::begin_poll(this.has_stepped_aside, cx));
+
         let pid = this.cell.core().pid();
         POLLED.set(Polled::on_node_of(pid, pid.serial()));
         let polled = this.future.poll(cx);
         POLLED.set(Polled::NOBODY);
+
         turn::end_poll();
         collect(this.cell);
         polled

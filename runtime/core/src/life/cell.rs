@@ -120,12 +120,11 @@ impl dyn AnyCell {
     #[cold]
     pub(crate) fn report_loss(&self, loss: Loss, count: u64, why: &dyn fmt::Display) {
         let core = self.core();
-        if let Some(node) = core.pid().home().owner() {
-            let problem = loss.problem(core.type_name(), why).of(core.pid()).times(count);
-            node.report_problem(
-                problem.internal_if(self.activity().is_some_and(Activity::is_built_in)),
-            );
-        }
+        let Some(node) = core.pid().home().owner() else { return };
+
+        let is_built_in = self.activity().is_some_and(Activity::is_built_in);
+        let problem = loss.problem(core.type_name(), why).of(core.pid()).times(count);
+        node.report_problem(problem.internal_if(is_built_in));
     }
 
     /// Handles a signal that has arrived at `node`.
@@ -144,31 +143,46 @@ impl dyn AnyCell {
         }
     }
 
+    /// Handles a signal about a link or a monitor.
     fn on_bond_signal(&self, node: &Node, signal: Signal) {
         let core = self.core();
-        let ends_with_node = matches!(&signal, Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason));
-        let mut signal = Some(signal);
-        let handle = |bonds: &mut Bonds| match signal
-            .take()
-            .map(|signal| bonds.handle(core.pid(), signal))
-        {
-            Some(Effect::Answer(to, answer)) => (Effect::Nothing, Some((to, answer))),
-            effect => (effect.unwrap_or(Effect::Nothing), None),
-        };
-        match (core.change_links(node, handle), signal) {
-            // To this actor's supervisor, a node that shuts down is the same as a lost one.
-            (Ok(Effect::Ends(_)), _) if ends_with_node => core.kill(ExitReason::NoConnection),
-            (Ok(effect), _) => self.act(node, effect),
-            // The actor has exited. The sender gets the same answer as from a pid that never existed, but only after
-            // the actor has released everything that it held.
-            (Err(_), Some(signal)) => {
-                let node = node.clone();
-                let pid = core.pid().clone();
-                let answer = move |_: &ExitReason| node.bounce(&pid, signal, ExitReason::NoProc);
-                core.on_end(Box::new(answer), Box::new(|| false));
+        let ends_with_node = matches!(
+            &signal,
+            Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason)
+        );
+
+        // The closure does not run if the actor has exited, and the signal then stays here.
+        let mut unhandled = Some(signal);
+        let effect = core.change_links(node, |bonds| {
+            let Some(signal) = unhandled.take() else { return (Effect::Nothing, None) };
+            let effect = bonds.handle(core.pid(), signal);
+            if let Effect::Answer(to, answer) = effect {
+                // Answers leave through the same queue as the actor's own link signals, to keep their order.
+                return (Effect::Nothing, Some((to, answer)));
             }
-            (Err(_), None) => {}
+            (effect, None)
+        });
+
+        match effect {
+            // To this actor's supervisor, a node that shuts down is the same as a lost one.
+            Ok(Effect::Ends(_)) if ends_with_node => core.kill(ExitReason::NoConnection),
+            Ok(effect) => self.act(node, effect),
+            Err(_) => {
+                if let Some(signal) = unhandled {
+                    self.bounce_after_exit(node, signal);
+                }
+            }
         }
+    }
+
+    /// Answers a signal as if the pid had never existed, but only after the actor has released everything that it held.
+    fn bounce_after_exit(&self, node: &Node, signal: Signal) {
+        let node = node.clone();
+        let pid = self.core().pid().clone();
+        self.core().on_end(
+            Box::new(move |_| node.bounce(&pid, signal, ExitReason::NoProc)),
+            Box::new(|| false),
+        );
     }
 
     /// Performs the effect of a change to the actor's bonds.
@@ -201,6 +215,7 @@ impl dyn AnyCell {
         let Some((to, answer)) = signal.bounced(self.core().pid(), too_many_bonds()) else {
             return;
         };
+
         to.home().note_over_limit(node, "bonds");
         node.signal_by(self.core().lane(), &to, answer);
     }
@@ -208,15 +223,16 @@ impl dyn AnyCell {
     /// Fires the links and monitors that depended on the session with `peer`, which was lost in `epoch`.
     pub(crate) fn on_loss(&self, node: &Node, peer: &Peer, epoch: u64, reason: &ExitReason) {
         let core = self.core();
-        let lose = |bonds: &mut Bonds| {
+        let loss = core.with_bonds(|bonds| {
             let loss = bonds.lose(peer.instance(), epoch, reason);
             // This runs under the lock of the bonds, as it does in `Node::bond`.
             if loss.is_last {
                 peer.unbond(core.pid().serial());
             }
             loss
-        };
-        let Ok(loss) = core.with_bonds(lose) else { return };
+        });
+        let Ok(loss) = loss else { return };
+
         if let Some(monitors) = loss.monitors {
             self.push_info(Info::new(monitors));
         }

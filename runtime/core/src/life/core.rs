@@ -31,6 +31,7 @@ use crate::supervisor::handover::LentSlot;
 /// Waiters that have given up are removed only once the list of exit waiters has at least this many entries.
 const END_WAITERS_SWEEP: usize = 64;
 
+/// An actor's identity, its place in the supervision tree, and its [`Lifecycle`].
 pub(crate) struct Core {
     pid: AnyPid,
     type_name: fn() -> &'static str,
@@ -152,20 +153,22 @@ impl Core {
         if let Some(slot) = &options.slot {
             lifecycle.extras.slot = Some(slot.clone());
         }
+
+        let has_handoff = options.handoff.is_some();
+        let is_restarted_by_supervisor =
+            options.supervised && options.restart != Restart::Temporary;
+        let is_supervisors_child = options.shutdown.is_some();
         Self {
             pid,
             type_name,
-            supervised: options.supervised
-                || options.is_stopped_by_owner
-                || options.handoff.is_some(),
-            will_be_restarted: options.handoff.is_some()
-                || (options.supervised && options.restart != Restart::Temporary),
+            supervised: options.supervised || options.is_stopped_by_owner || has_handoff,
+            will_be_restarted: has_handoff || is_restarted_by_supervisor,
             may_be_owned: options.is_stopped_by_owner
-                || (options.shutdown.is_some() && may_be_owned(options)),
+                || (is_supervisors_child && parent_may_be_owned(options)),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             start: start::Start::default(),
-            parent: options.parent.as_ref().filter(|_| options.link).cloned(),
+            parent: options.linked_parent().cloned(),
             lifecycle: Mutex::new(lifecycle),
         }
     }
@@ -214,12 +217,18 @@ impl Core {
 
     /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.
     pub(crate) fn busy(&self) -> Option<Busy> {
-        self.handoff().map(|handoff| handoff.busy()).or_else(|| self.busy_as_member())
+        match self.handoff() {
+            Some(handoff) => Some(handoff.busy()),
+            None => self.busy_as_member(),
+        }
     }
 
     #[inline]
     pub(crate) fn busy_as_member(&self) -> Option<Busy> {
-        self.may_be_owned.then(|| self.lifecycle.lock().extras.work.add())
+        if !self.may_be_owned {
+            return None;
+        }
+        Some(self.lifecycle.lock().extras.work.add())
     }
 
     /// Whether a member of a unit has tasks or one-shot timers, or owes replies.
@@ -254,14 +263,17 @@ impl Core {
     pub(crate) fn kill(&self, reason: ExitReason) {
         self.note_closing();
         let mut lifecycle = self.lifecycle.lock();
-        if matches!(lifecycle.exit_state, ExitState::Running) {
-            lifecycle.exit_state = ExitState::Decided(reason.into());
-            let switch = lifecycle.kill.take();
-            // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
-            drop(lifecycle);
-            if let Some(switch) = switch {
-                switch.kill();
-            }
+        if !matches!(lifecycle.exit_state, ExitState::Running) {
+            return;
+        }
+
+        lifecycle.exit_state = ExitState::Decided(reason.into());
+        let switch = lifecycle.kill.take();
+
+        // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
+        drop(lifecycle);
+        if let Some(switch) = switch {
+            switch.kill();
         }
     }
 
@@ -277,8 +289,12 @@ impl Core {
     /// Reads the bonds without allocating a table for an actor that has none. Returns `None` if the actor has exited.
     pub(crate) fn read_bonds<T>(&self, read: impl FnOnce(&Bonds) -> T) -> Option<T> {
         let lifecycle = self.lifecycle.lock();
-        let none = Bonds::default();
-        lifecycle.ended().is_none().then(|| read(lifecycle.bonds.as_deref().unwrap_or(&none)))
+        if lifecycle.ended().is_some() {
+            return None;
+        }
+
+        let no_bonds = Bonds::default();
+        Some(read(lifecycle.bonds.as_deref().unwrap_or(&no_bonds)))
     }
 
     /// Runs `enter`, which inserts the actor into one of its node's tables, unless the actor has exited. It runs under
@@ -286,9 +302,13 @@ impl Core {
     pub(crate) fn list<T>(&self, enter: impl FnOnce() -> T) -> Option<T> {
         let mut lifecycle = self.lifecycle.lock();
         lifecycle.is_listed = true;
-        lifecycle.ended().is_none().then(enter)
+        if lifecycle.ended().is_some() {
+            return None;
+        }
+        Some(enter())
     }
 
+    /// The exit reason, if the actor has exited.
     pub(crate) fn ended(&self) -> Option<ExitReason> {
         self.lifecycle.lock().ended().cloned()
     }
@@ -327,6 +347,7 @@ impl Core {
         self.wait(ExitWaiter { at: NotifyAt::Unanswerable, notify, gave_up });
     }
 
+    /// Adds a waiter, or calls it at once if its moment has passed.
     fn wait(&self, waiter: ExitWaiter) {
         let mut lifecycle = self.lifecycle.lock();
         let reason = match &lifecycle.exit_state {
@@ -341,6 +362,7 @@ impl Core {
             | ExitState::Lingering { .. }
             | ExitState::Exited(_) => return lifecycle.add_waiter(waiter),
         };
+
         drop(lifecycle);
         (waiter.notify)(&reason);
     }
@@ -357,6 +379,7 @@ impl Core {
             drop(lifecycle);
             return act();
         }
+
         let notify = Box::new(|_: &ExitReason| act());
         lifecycle.add_waiter(ExitWaiter { at: NotifyAt::Exited, notify, gave_up });
     }
@@ -431,25 +454,20 @@ impl Core {
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
     pub(crate) fn end(&self, reason: ExitReason) -> Option<ExitCleanup> {
         let mut lifecycle = self.lifecycle.lock();
-        let reason = match std::mem::replace(&mut lifecycle.exit_state, ExitState::Running) {
+        let reason = match &lifecycle.exit_state {
             ExitState::Running => reason,
             ExitState::Decided(earlier) | ExitState::Lingering { reason: earlier, .. } => {
                 earlier.to_reason()
             }
-            ended @ ExitState::Exited(_) => {
-                lifecycle.exit_state = ended;
-                return None;
-            }
+            ExitState::Exited(_) => return None,
         };
+
         let reason = reason.bounded();
         lifecycle.exit_state = ExitState::Exited(reason.clone().into());
-        let first = lifecycle.take_waiters(NotifyAt::Exited);
-        Some(ExitCleanup {
-            reason,
-            first,
-            farewell: lifecycle.bonds.take().map(|mut bonds| bonds.take_all()),
-            is_listed: lifecycle.is_listed,
-        })
+
+        let services = lifecycle.take_waiters(NotifyAt::Exited);
+        let farewell = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
+        Some(ExitCleanup { reason, farewell, is_listed: lifecycle.is_listed, services })
     }
 
     /// Notifies the exit waiters. Called after the actor has released everything that it held.
@@ -460,21 +478,26 @@ impl Core {
             let Some(extras) = lifecycle.extras.if_set() else { return };
             std::mem::take(&mut extras.exit_waiters)
         };
+
         for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
             (waiter.notify)(reason);
         }
     }
 }
 
-fn may_be_owned(options: &Options) -> bool {
-    options.parent.as_ref().is_some_and(|parent| {
-        parent.home().local_cell(parent.serial()).is_none_or(|parent| parent.core().may_be_owned)
-    })
+fn parent_may_be_owned(options: &Options) -> bool {
+    let Some(parent) = &options.parent else { return false };
+    match parent.home().local_cell(parent.serial()) {
+        Some(parent) => parent.core().may_be_owned,
+        // This node cannot tell whether a supervisor on another node belongs to a unit.
+        None => true,
+    }
 }
 
 impl Lifecycle {
     fn add_waiter(&mut self, waiter: ExitWaiter) {
         let Extras { exit_waiters, swept_len, .. } = &mut *self.extras;
+        // Sweeping only when the list has doubled keeps the amortized cost of a waiter constant.
         if exit_waiters.len() >= END_WAITERS_SWEEP.max(2 * *swept_len) {
             exit_waiters.retain(|waiter| !(waiter.gave_up)());
             *swept_len = exit_waiters.len();
@@ -499,18 +522,18 @@ impl Lifecycle {
 /// The cleanup that remains to be done after an actor has exited.
 pub(crate) struct ExitCleanup {
     pub(crate) reason: ExitReason,
-    /// `None` if the actor never had a bond.
+    /// The signals for the actor's links and monitors. `None` if the actor never had a bond.
     pub(crate) farewell: Option<ExitNotifications>,
     /// Whether the actor may have a name or a subscription to node events. If not, the exit can skip those tables,
     /// whose locks all actors share.
     pub(crate) is_listed: bool,
-    first: Vec<ExitWaiter>,
+    services: Vec<ExitWaiter>,
 }
 
 impl ExitCleanup {
     /// Reports the exit to the node's services, before anyone else is notified.
     pub(crate) fn notify_services(&mut self) {
-        for waiter in std::mem::take(&mut self.first) {
+        for waiter in std::mem::take(&mut self.services) {
             (waiter.notify)(&self.reason);
         }
     }

@@ -71,7 +71,11 @@ struct Check {
 }
 
 /// An actor, and one of its waits.
-type Step<'a> = (&'a dyn AnyCell, &'a Check);
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    actor: &'a dyn AnyCell,
+    check: &'a Check,
+}
 
 /// Lists an actor whose [`Activity::add_waits`] has returned `true`.
 #[cold]
@@ -82,12 +86,14 @@ pub(super) fn watch(actor: &AnyPid) {
     let is_first = listed.is_none();
     listed.get_or_insert_default().push(actor.serial());
     drop(listed);
+
     if is_first {
         let home = Arc::clone(actor.home());
         node.run(async move {
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                if !home.owner().is_some_and(|node| watch.check(&node)) {
+                let Some(node) = home.owner() else { return };
+                if !watch.check(&node) {
                     return;
                 }
             }
@@ -117,35 +123,44 @@ pub(super) fn explain(actor: &dyn AnyCell, mut error: SpawnError) -> SpawnError 
 impl Watch {
     /// Checks the listed actors. Returns `false` if none is left.
     fn check(&self, node: &Node) -> bool {
-        let mut serials = self.listed.lock().replace(Vec::new()).unwrap_or_default();
+        let listed = self.listed.lock().replace(Vec::new()).unwrap_or_default();
+        let mut still_listed = Vec::new();
         let mut waiters = OrdMap::new();
-        serials.retain(|serial| {
-            let Some(cell) = node.cell(*serial) else { return false };
-            let Some(waits) = cell.activity().and_then(|it| it.waits_or_unlist()) else {
-                return false;
-            };
-            let waits: Vec<_> = waits.into_iter().filter_map(|it| Check::of(node, it)).collect();
+        for serial in listed {
+            let Some(cell) = node.cell(serial) else { continue };
+            let Some(activity) = cell.activity() else { continue };
+            let Some(waits) = activity.waits_or_unlist() else { continue };
+            still_listed.push(serial);
+
+            let waits: Vec<_> =
+                waits.into_iter().filter_map(|wait| Check::of(node, wait)).collect();
             if !waits.is_empty() {
-                waiters.insert(*serial, Waiter { cell, waits });
+                waiters.insert(serial, Waiter { cell, waits });
             }
-            true
-        });
+        }
+
         for cycle in cycles(node, &waiters) {
             if let Some(waits) = self.on_suspect(node, &cycle, "WaitCycle", CYCLE) {
-                for activity in cycle.iter().filter_map(|(actor, _)| actor.activity()) {
+                for activity in cycle.iter().filter_map(|step| step.actor.activity()) {
                     activity.note_cycle(&waits);
                 }
             }
         }
         for Waiter { cell, waits } in waiters.values() {
             if let Some(check) = waits.iter().find(|check| check.is_long) {
-                self.on_suspect(node, &[(&**cell, check)], "LongWaitForRoom", LONG_WAIT);
+                let step = Step { actor: &**cell, check };
+                self.on_suspect(node, &[step], "LongWaitForRoom", LONG_WAIT);
             }
         }
+
+        // More actors may have been listed during the check.
         let mut listed = self.listed.lock();
-        serials.extend(listed.take().into_iter().flatten());
-        *listed = Some(serials).filter(|serials| !serials.is_empty());
-        listed.is_some()
+        still_listed.extend(listed.take().unwrap_or_default());
+        if still_listed.is_empty() {
+            return false;
+        }
+        *listed = Some(still_listed);
+        true
     }
 
     /// Wakes the waits, and reports them if all were polled since the previous check. Returns the report's text.
@@ -156,19 +171,29 @@ impl Watch {
         kind: &'static str,
         what: &'static str,
     ) -> Option<String> {
-        let checks = || steps.iter().map(|(_, check)| check);
-        checks().for_each(|check| check.wait.wake());
-        let (first, _) = steps.first().filter(|_| checks().all(|check| check.was_polled))?;
-        let mut methods: Vec<_> = steps.iter().map(|(cell, _)| method_of(*cell)).collect();
+        for step in steps {
+            step.check.wait.wake();
+        }
+        if !steps.iter().all(|step| step.check.was_polled) {
+            return None;
+        }
+
+        let first = steps.first()?.actor;
+        let mut methods: Vec<_> = steps.iter().map(|step| method_of(step.actor)).collect();
         methods.sort_unstable();
         methods.dedup();
         let about = methods.join(", ");
         let waits = describe(node, steps);
+
         node.report_problem(
             Problem::error(kind, &about, &waits).of(first.core().pid()).described(what),
         );
-        let new_count = checks().filter(|check| check.wait.note_reported()).count();
-        if new_count > 0 && self.allows_warning(format!("{kind} {about}")) {
+
+        let mut has_new_wait = false;
+        for step in steps {
+            has_new_wait |= step.check.wait.note_reported();
+        }
+        if has_new_wait && self.allows_warning(format!("{kind} {about}")) {
             let node = node.name();
             tracing::warn!(%node, %waits, "{what}");
         }
@@ -179,75 +204,129 @@ impl Watch {
         let now = Instant::now();
         let mut logged = self.logged.lock();
         logged.retain(|_, at| now < *at + LOG_INTERVAL);
-        let is_allowed = logged.len() < WARNINGS_MAX && !logged.contains_key(&subject);
-        logged.extend(is_allowed.then_some((subject, now)));
-        is_allowed
+        if logged.len() >= WARNINGS_MAX || logged.contains_key(&subject) {
+            return false;
+        }
+
+        logged.insert(subject, now);
+        true
     }
 }
 
 impl Check {
     /// Returns `None` at the first check of a wait.
     fn of(node: &Node, wait: Arc<Wait>) -> Option<Self> {
-        let (earlier_count, was_polled) = wait.note_checked();
+        let earlier_count = wait.note_checked();
+        let was_polled = wait.take_was_polled();
+        if earlier_count == 0 {
+            return None;
+        }
+
         let is_long = CHECK_INTERVAL * earlier_count >= LONG_WAIT_TIME
             && matches!(wait.awaited, Awaited::Room(_))
-            && !matches!(&wait.callee, Callee::Local(it) if node.cell_of(it.core().pid()).is_some());
-        (earlier_count > 0).then_some(Self { wait, is_long, was_polled })
+            && !matches!(&wait.callee, Callee::Local(cell) if node.cell_of(cell.core().pid()).is_some());
+        Some(Self { wait, is_long, was_polled })
+    }
+}
+
+/// The wait-for graph of a node. Actors are identified by their serials.
+struct WaitGraph<'a> {
+    node: &'a Node,
+    waiters: &'a OrdMap<u64, Waiter>,
+    /// The waiters that have a key or a cluster name.
+    by_key: OrdMap<String, u64>,
+    /// See [`starting_children`].
+    starting: OrdMap<u64, u64>,
+}
+
+impl<'a> WaitGraph<'a> {
+    fn new(node: &'a Node, waiters: &'a OrdMap<u64, Waiter>) -> Self {
+        let mut by_key = OrdMap::new();
+        for (serial, waiter) in waiters {
+            if let Some(key) = key_of(&*waiter.cell) {
+                by_key.insert(key, *serial);
+            }
+        }
+        Self { node, waiters, by_key, starting: starting_children(node, waiters) }
+    }
+
+    /// Returns the waiter that must continue before `wait` can end.
+    fn blocker_of(&self, wait: &Wait) -> Option<u64> {
+        let serial = self.callee_of(wait)?;
+        if let Some(child) = self.starting.get(&serial) {
+            // A running supervisor answers other requests while a child starts.
+            let asks_for_start =
+                matches!(wait.awaited.method_name(self.node), Some("init" | "restart_child"));
+            if asks_for_start || is_starting(&*self.node.cell(serial)?) {
+                return Some(*child);
+            }
+            return None;
+        }
+
+        let callee = self.waiters.get(&serial)?;
+        if depends_on(self.node, wait, &*callee.cell) { Some(serial) } else { None }
+    }
+
+    fn callee_of(&self, wait: &Wait) -> Option<u64> {
+        match &wait.callee {
+            Callee::Local(cell) => self.serial_of(cell.core().pid()),
+            // Until the child exists, the request waits for the supervisor's earlier starts.
+            Callee::Child { supervisor, child } => {
+                self.serial_of(child.get().unwrap_or(supervisor))
+            }
+            Callee::Key(key) => match self.by_key.get(key) {
+                Some(serial) => Some(*serial),
+                None => self.serial_of(&self.node.whereis(key)?),
+            },
+            Callee::Remote(_) => None,
+        }
+    }
+
+    fn serial_of(&self, pid: &AnyPid) -> Option<u64> {
+        if pid.home().is_owned_by(self.node) { Some(pid.serial()) } else { None }
     }
 }
 
 /// Returns cycles that share no actor, by a depth-first search.
 fn cycles<'a>(node: &Node, waiters: &'a OrdMap<u64, Waiter>) -> Vec<Vec<Step<'a>>> {
-    let keyed = |(serial, waiter): (&u64, &Waiter)| Some((key_of(&*waiter.cell)?, *serial));
-    let by_key: OrdMap<_, _> = waiters.iter().filter_map(keyed).collect();
-    let starting = starting_children(node, waiters);
-    let own_serial = |pid: &AnyPid| pid.home().is_owned_by(node).then(|| pid.serial());
-    let blocker_of = |wait: &Wait| {
-        let serial = match &wait.callee {
-            Callee::Local(cell) => own_serial(cell.core().pid()),
-            // Until the child exists, the request waits for the supervisor's earlier starts.
-            Callee::Child { supervisor, child } => own_serial(child.get().unwrap_or(supervisor)),
-            Callee::Key(key) => {
-                by_key.get(key).copied().or_else(|| own_serial(&node.whereis(key)?))
-            }
-            Callee::Remote(_) => None,
-        }?;
-        if let Some(child) = starting.get(&serial) {
-            // A running supervisor answers other requests while a child starts.
-            let asks_for_start =
-                matches!(wait.awaited.method_name(node), Some("init" | "restart_child"));
-            return (asks_for_start || is_starting(&*node.cell(serial)?)).then_some(*child);
-        }
-        depends_on(node, wait, &*waiters.get(&serial)?.cell).then_some(serial)
-    };
+    let graph = WaitGraph::new(node, waiters);
+
     // The waits that are still to be followed. An actor is removed when it leaves the path.
-    let mut unseen: OrdMap<_, _> =
-        waiters.iter().map(|(serial, it)| (*serial, (&*it.cell, it.waits.iter()))).collect();
+    let mut unseen = OrdMap::new();
+    for (serial, waiter) in waiters {
+        let steps = waiter.waits.iter().map(|check| Step { actor: &*waiter.cell, check });
+        unseen.insert(*serial, steps);
+    }
+
     let mut cycles = Vec::new();
     while let Some(mut at) = unseen.keys().next().copied() {
-        let mut path: Vec<(u64, Step<'a>)> = Vec::new();
+        let mut path: Vec<Step<'a>> = Vec::new();
         let mut positions = OrdMap::new();
         loop {
-            if let Some((cell, waits)) = unseen.get_mut(&at)
-                && let Some((next, check)) = waits.find_map(|it| Some((blocker_of(&it.wait)?, it)))
-            {
+            // Follow the next wait of the current actor, if it has one left.
+            if let Some(step) = unseen.get_mut(&at).and_then(Iterator::next) {
+                let Some(blocker) = graph.blocker_of(&step.check.wait) else { continue };
                 positions.insert(at, path.len());
-                path.push((at, (*cell, check)));
-                at = next;
-                match positions.get(&next).filter(|_| unseen.contains_key(&next)) {
-                    Some(start) => {
-                        let cycle = path.split_off(*start);
-                        for (serial, _) in &cycle {
-                            unseen.remove(serial);
-                        }
-                        cycles.push(cycle.into_iter().map(|(_, step)| step).collect());
+                path.push(step);
+                at = blocker;
+
+                // The path has closed a cycle if the blocker is still on it.
+                if unseen.contains_key(&blocker)
+                    && let Some(start) = positions.get(&blocker)
+                {
+                    let cycle = path.split_off(*start);
+                    for step in &cycle {
+                        unseen.remove(&step.actor.core().pid().serial());
                     }
-                    None => continue,
+                    cycles.push(cycle);
                 }
+                continue;
             }
+
+            // Otherwise backtrack.
             unseen.remove(&at);
-            let Some((previous, _)) = path.pop() else { break };
-            at = previous;
+            let Some(previous) = path.pop() else { break };
+            at = previous.actor.core().pid().serial();
         }
     }
     cycles
@@ -255,20 +334,23 @@ fn cycles<'a>(node: &Node, waiters: &'a OrdMap<u64, Waiter>) -> Vec<Vec<Step<'a>
 
 /// Returns, for each supervisor, a waiter whose `init` it awaits, directly or through supervisors that are starting too.
 fn starting_children(node: &Node, waiters: &OrdMap<u64, Waiter>) -> OrdMap<u64, u64> {
-    let awaiting_supervisor = |child: &Arc<dyn AnyCell>| {
-        let parent = child.core().parent().filter(|_| is_starting(&**child))?;
-        node.cell_of(parent).filter(|parent| is_supervisor(parent.core()))
-    };
-
     let mut children = OrdMap::new();
     for (serial, waiter) in waiters {
-        for supervisor in
-            std::iter::successors(awaiting_supervisor(&waiter.cell), awaiting_supervisor)
-        {
+        let mut child = Arc::clone(&waiter.cell);
+        while let Some(supervisor) = awaiting_supervisor(node, &*child) {
             children.insert(supervisor.core().pid().serial(), *serial);
+            child = supervisor;
         }
     }
     children
+}
+
+/// Returns the supervisor that awaits the `init` of `child`.
+fn awaiting_supervisor(node: &Node, child: &dyn AnyCell) -> Option<Arc<dyn AnyCell>> {
+    if !is_starting(child) {
+        return None;
+    }
+    node.cell_of(child.core().parent()?).filter(|parent| is_supervisor(parent.core()))
 }
 
 fn is_starting(actor: &dyn AnyCell) -> bool {
@@ -297,22 +379,25 @@ fn method_of(actor: &dyn AnyCell) -> String {
     format!("{}::{}", actor.core().type_name(), method.unwrap_or_default())
 }
 
-fn describe(node: &Node, steps: &[Step<'_>]) -> String {
-    let describe = |(actor, Check { wait, .. }): &Step<'_>| {
-        let callee = match &wait.callee {
-            Callee::Local(cell) => cell.core().pid().to_string(),
-            Callee::Remote(pid) => pid.to_string(),
-            Callee::Key(key) => key.clone(),
-            Callee::Child { supervisor, child } => child.get().unwrap_or(supervisor).to_string(),
-        };
-        let verb = match wait.awaited {
-            Awaited::Call { .. } | Awaited::Spawn | Awaited::Exit => "awaits",
-            Awaited::Room(_) => "waits for room for",
-        };
-        let method = wait.awaited.method_name(node).unwrap_or_default();
-        format!("{} in {} {verb} `{method}` of {callee}", actor.core().pid(), method_of(*actor))
+fn describe_step(node: &Node, step: &Step<'_>) -> String {
+    let Step { actor, check: Check { wait, .. } } = step;
+    let callee = match &wait.callee {
+        Callee::Local(cell) => cell.core().pid().to_string(),
+        Callee::Remote(pid) => pid.to_string(),
+        Callee::Key(key) => key.clone(),
+        Callee::Child { supervisor, child } => child.get().unwrap_or(supervisor).to_string(),
     };
-    let mut parts: Vec<_> = steps.iter().take(NAMED_ACTORS_MAX).map(describe).collect();
+    let verb = match wait.awaited {
+        Awaited::Call { .. } | Awaited::Spawn | Awaited::Exit => "awaits",
+        Awaited::Room(_) => "waits for room for",
+    };
+    let method = wait.awaited.method_name(node).unwrap_or_default();
+    format!("{} in {} {verb} `{method}` of {callee}", actor.core().pid(), method_of(*actor))
+}
+
+fn describe(node: &Node, steps: &[Step<'_>]) -> String {
+    let mut parts: Vec<_> =
+        steps.iter().take(NAMED_ACTORS_MAX).map(|step| describe_step(node, step)).collect();
     if steps.len() > NAMED_ACTORS_MAX {
         parts.push(format!("and {} more", steps.len() - NAMED_ACTORS_MAX));
     }

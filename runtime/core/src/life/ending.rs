@@ -17,14 +17,20 @@ use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
 
-/// The error for the spawner of an actor that failed to start, and the actor's exit reason.
-pub(crate) type FailedStart = (SpawnError, ExitReason);
+/// Why an actor has failed to start.
+pub(crate) struct FailedStart {
+    /// The error for the spawner.
+    pub(crate) error: SpawnError,
+    /// The actor's exit reason.
+    pub(crate) reason: ExitReason,
+}
 
 /// Reports an actor's start or failure to start, and its exit. If this is dropped before it has reported an exit, the
 /// actor's task was killed.
 pub(crate) struct ExitReporter {
     pub(super) node: Node,
     pub(super) cell: Arc<dyn AnyCell>,
+    /// `None` once the start has succeeded or failed.
     spawn_reply: Option<SpawnReply>,
     /// Counts the actor towards the limit of the peer that spawned it.
     permit: Permit<ACTOR>,
@@ -57,18 +63,22 @@ impl ExitReporter {
         is_sync: bool,
     ) -> Option<T> {
         let mut timeout = if is_sync { None } else { Some(self.timeout()) };
-        poll_fn(|task| match Pin::new(&mut init).poll(task) {
-            Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
-            Poll::Pending => {
-                let timeout = timeout.get_or_insert_with(|| self.timeout());
-                self.poll_timeout_or_given_up(timeout, task).map(|()| None)
+        poll_fn(|task| {
+            if let Poll::Ready(outcome) = Pin::new(&mut init).poll(task) {
+                return Poll::Ready(Some(outcome));
             }
+
+            let timeout = timeout.get_or_insert_with(|| self.timeout());
+            self.poll_timeout_or_given_up(timeout, task).map(|()| None)
         })
         .await
     }
 
     fn timeout(&self) -> Timed<Pending<()>> {
-        let within = self.spawn_reply.as_ref().map_or(SPAWN_TIMEOUT_DEFAULT, |b| b.options.timeout);
+        let within = match &self.spawn_reply {
+            Some(spawn_reply) => spawn_reply.options.timeout,
+            None => SPAWN_TIMEOUT_DEFAULT,
+        };
         self.node.timeout_from_now(within, pending())
     }
 
@@ -81,6 +91,8 @@ impl ExitReporter {
             if !self.cell.core().take_start_wait() {
                 return Poll::Ready(());
             }
+
+            // `init` has spent part of its time in a queue, so it gets a new timeout, which the next poll registers.
             *timeout = self.timeout();
             cx.waker().wake_by_ref();
         }
@@ -98,13 +110,18 @@ impl ExitReporter {
     /// Completes the start: joins the process groups, and answers the spawner. On an error, the spawn has
     /// failed.
     pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
-        if self.spawn_reply.take_if(|it| it.needs_no_answer()).is_some() {
+        if self.spawn_reply.as_ref().is_some_and(SpawnReply::needs_no_answer) {
+            self.spawn_reply = None;
             self.cell.core().note_started();
             return Ok(());
         }
-        for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
-            self.node.join(group, self.cell.core().pid())?;
+
+        if let Some(spawn_reply) = &self.spawn_reply {
+            for group in &spawn_reply.options.names.groups {
+                self.node.join(group, self.cell.core().pid())?;
+            }
         }
+
         self.cell.core().note_started();
         if let Some(spawn_reply) = self.spawn_reply.take() {
             spawn_reply.succeed(&self.node, &*self.cell);
@@ -114,14 +131,19 @@ impl ExitReporter {
 
     /// Reports that the start has failed. The spawner is answered once the actor is completely torn down. Returns the
     /// channel for that answer, if the spawner did not have one yet.
-    pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
+    pub(crate) fn fail(&mut self, failed: FailedStart) -> Option<SpawnReceiver> {
+        let FailedStart { error, mut reason } = failed;
         let error = deadlocks::explain(&*self.cell, error);
         let later = self.defer();
-        if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
-            self.cell.reject_queued();
+
+        if let Some(spawn_reply) = &self.spawn_reply {
+            // Callers may have found the actor by its cluster name during `init`, and can retry with the next owner.
+            if spawn_reply.options.names.cluster.is_some() {
+                self.cell.reject_queued();
+            }
+            reason = spawn_reply.exit_reason(&error).unwrap_or(reason);
         }
-        let reason =
-            self.spawn_reply.as_ref().and_then(|it| it.exit_reason(&error)).unwrap_or(reason);
+
         self.report_once(reason, Some(error));
         later
     }
@@ -140,15 +162,18 @@ impl ExitReporter {
 
     /// Reports the exit once, and only after the actor's tasks, and the children that exit with it, have stopped.
     fn report_once(&mut self, reason: ExitReason, error: Option<SpawnError>) {
-        if std::mem::replace(&mut self.is_reported, true) {
+        if self.is_reported {
             return;
         }
+        self.is_reported = true;
+
         // Release the permit first, so that a peer which has seen the exit can spawn another actor.
         drop(std::mem::take(&mut self.permit));
-        let spawner = self.spawn_reply.take().map(|spawn_reply| (spawn_reply, error));
+        let spawner = self.spawn_reply.take().map(|reply| Spawner { reply, error });
         if !self.cell.core().must_delay_exit(&reason) {
             return report(&self.node, &*self.cell, reason, spawner);
         }
+
         let node = self.node.clone();
         let cell = Arc::clone(&self.cell);
         let notifier = ExitNotifier { node, cell, reason, spawner };
@@ -208,16 +233,25 @@ impl Drop for ExitNotifier {
     }
 }
 
-/// The spawner that is still waiting because the start has failed, and the error to send to it.
-type Spawner = (SpawnReply, Option<SpawnError>);
+/// A spawner that is still waiting, because the start has failed.
+struct Spawner {
+    reply: SpawnReply,
+    /// `None` if the actor was killed during its start.
+    error: Option<SpawnError>,
+}
 
+/// Tears the actor down, and then answers the spawner of a failed start.
 fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {
-    crate::supervisor::settle_finish(cell.core(), &reason, spawner.is_none());
+    let has_started = spawner.is_none();
+    crate::supervisor::settle_finish(cell.core(), &reason, has_started);
     if node.tear_down(cell, cell.core().lane(), reason) {
         node.counters().note_exited();
     }
-    if let Some((spawn_reply, error)) = spawner {
-        let ended = || cell.core().ended().unwrap_or(ExitReason::Killed);
-        spawn_reply.fail(error.unwrap_or_else(|| SpawnError::InitFailed(ended())));
-    }
+
+    let Some(spawner) = spawner else { return };
+    let error = match spawner.error {
+        Some(error) => error,
+        None => SpawnError::InitFailed(cell.core().ended().unwrap_or(ExitReason::Killed)),
+    };
+    spawner.reply.fail(error);
 }

@@ -1,13 +1,13 @@
-//! Lets a waiting task give up the rest of its tokio time slice (its cooperative budget).
+//! Lets a waiting task give up the rest of its cooperative budget in tokio.
 //!
 //! A caller and the actor that it calls wake each other alternately, and so do the sender and the writer of long
 //! messages. tokio runs the most recently woken task immediately, but only three times in a row. The next task goes
 //! into the thread's queue, and tokio wakes another thread for it. That system call takes 6 to 9 us, longer than ten
-//! calls, and the woken thread finds nothing to do. If the waking task has used up its slice, however, tokio queues the
+//! calls, and the woken thread finds nothing to do. If the waking task has used up its budget, however, tokio queues the
 //! woken task without waking another thread. This makes sequential calls twice as fast.
 //!
 //! The cost is that the woken task waits for the other tasks in its thread's queue, at worst for one long poll. An
-//! actor keeps its slice after its first messages, because its spawner often continues immediately, while another
+//! actor keeps its budget after its first messages, because its spawner often continues immediately, while another
 //! thread handles the actor's exit.
 //!
 //! tokio has no API for this, so the module relies on the documented behaviour of `RestoreOnPending`. If tokio behaved
@@ -32,7 +32,7 @@ thread_local! {
 const UNITS_MAX: u32 = 256;
 
 pin_project! {
-    /// Waits for a future as the last thing that a task does in its slice. A task that it has woken then runs on this
+    /// Waits for a future as the last thing that a task does in its poll. A task that it has woken then runs on this
     /// thread, and no other thread is woken for it.
     ///
     /// # Cancel safety
@@ -46,7 +46,7 @@ pin_project! {
 }
 
 impl<F, G: FnMut() -> bool> Last<F, G> {
-    /// `gives_up` is called whenever the future is not ready, and returns whether to give up the rest of the slice.
+    /// `gives_up` is called whenever the future is not ready, and returns whether to give up the rest of the budget.
     pub fn new(future: F, gives_up: G) -> Self {
         Self { future, gives_up }
     }
@@ -70,8 +70,10 @@ pub(super) fn give_up(cx: &mut Context<'_>) {
     if !has_budget_remaining() {
         return;
     }
+
     LAST_UNIT.with(|last_unit| match last_unit.take() {
         Some(unit) => {
+            // The drop sets the budget to one unit, which `poll_proceed` then spends.
             drop(unit);
             if let Poll::Ready(unit) = poll_proceed(cx) {
                 last_unit.set(Some(unit));
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn task_that_gives_its_slice_up_has_a_whole_one_when_it_is_polled_again() {
+    async fn task_that_gives_its_budget_up_has_a_whole_one_when_it_is_polled_again() {
         let mut polls = 0;
         let task = poll_fn(move |cx| {
             polls += 1;
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slice_is_kept_by_who_does_not_wait_or_not_give_it_up() {
+    async fn budget_is_kept_by_who_does_not_wait_or_not_give_it_up() {
         let task = poll_fn(|cx| {
             assert!(Pin::new(&mut Last::new(std::future::ready(()), || true)).poll(cx).is_ready());
             let mut waits = Last::new(std::future::pending::<()>(), || false);

@@ -123,6 +123,11 @@ impl Unset for Options {
 }
 
 impl Options {
+    /// The parent, if the child is linked to it.
+    pub(crate) fn linked_parent(&self) -> Option<&AnyPid> {
+        if self.link { self.parent.as_ref() } else { None }
+    }
+
     /// How long the spawner waits for the outcome of the spawn.
     fn answer_timeout(&self) -> Duration {
         self.timeout.saturating_add(ANSWER_TIME)
@@ -134,17 +139,15 @@ impl Options {
         if let Some(serial) = serial {
             self.parent = Some(node.own_pid(serial));
         }
-        match &self.parent {
-            Some(parent) if parent.instance() != node.instance() => {
-                let why =
-                    format!("the parent {parent} must run on the spawning node, {}", node.name());
-                return Err(SpawnError::BadArguments(why));
-            }
-            Some(_) => {}
-            None => {
-                self.link = false;
-                self.monitor = None;
-            }
+
+        let Some(parent) = &self.parent else {
+            self.link = false;
+            self.monitor = None;
+            return Ok(());
+        };
+        if parent.instance() != node.instance() {
+            let why = format!("the parent {parent} must run on the spawning node, {}", node.name());
+            return Err(SpawnError::BadArguments(why));
         }
         Ok(())
     }
@@ -190,12 +193,10 @@ impl<A: Actor> Spawn<A> {
     }
 
     pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
-        self.parent = parent
-            .home()
-            .is_owned_by(&self.node)
-            .then_some(parent.serial())
-            .filter(|_| parent.is_local());
-        if self.parent.is_none() {
+        if parent.home().is_owned_by(&self.node) && parent.is_local() {
+            self.parent = Some(parent.serial());
+        } else {
+            self.parent = None;
             self.options.parent = Some(parent.clone());
         }
         self
@@ -233,7 +234,7 @@ impl<A: Actor> Spawn<A> {
         })
     }
 
-    /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop it in its own turn.
+    /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop the actor itself.
     #[doc(hidden)]
     pub fn stopped_by_owner(mut self) -> Self {
         self.options.is_stopped_by_owner = true;
@@ -322,37 +323,47 @@ impl<A: Actor> Spawn<A> {
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
         match self.begin() {
             SpawnProgress::Running(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
-            SpawnProgress::InProgress(state, _) => state.boxed(),
+            SpawnProgress::InProgress { state, .. } => state.boxed(),
         }
     }
 
     fn begin(self) -> SpawnProgress<A> {
         let Self { node, on, args, encode, parent, mut options } = self;
-        if let Some(Err(error)) = options.if_set().map(|it| it.settle_parent(&node, parent)) {
-            return SpawnProgress::InProgress(SpawnState::done(Err(error)), None);
+        if let Some(options) = options.if_set()
+            && let Err(error) = options.settle_parent(&node, parent)
+        {
+            return SpawnProgress::InProgress { state: SpawnState::done(Err(error)), cell: None };
         }
-        if let Some((peer, encode)) = on.filter(|peer| peer != node.name()).zip(encode) {
-            return SpawnProgress::InProgress(
-                SpawnState::remote(node, peer, encode(args), options),
-                None,
-            );
+
+        if let Some(peer) = on
+            && peer != *node.name()
+            && let Some(encode) = encode
+        {
+            let state = SpawnState::remote(node, peer, encode(args), options);
+            return SpawnProgress::InProgress { state, cell: None };
         }
+
         let mut spawn_reply = SpawnReply { options, answer: Answer::Returned };
         let waiting = SpawnState::waiting(&node, &mut spawn_reply, A::ON_THREAD);
         let Started { cell, later } = node.start_actor::<A>(args, spawn_reply);
-        match (waiting.or_else(|| later.map(SpawnState::Local)), cell) {
-            (Some(state), cell) => SpawnProgress::InProgress(state, cell),
-            (None, Some(cell)) => SpawnProgress::Running(cell),
-            (None, None) => unreachable!("a failure comes by the channel"),
+        if let Some(state) = waiting {
+            return SpawnProgress::InProgress { state, cell };
         }
+        if let Some(receiver) = later {
+            return SpawnProgress::InProgress { state: SpawnState::Local(receiver), cell };
+        }
+
+        let Some(cell) = cell else { unreachable!("a failure comes by the channel") };
+        SpawnProgress::Running(cell)
     }
 }
 
 /// The state of a spawn immediately after it was started.
 enum SpawnProgress<A: Actor> {
+    /// `init` has already returned.
     Running(Arc<ActorCell<A>>),
-    /// The spawn is in progress. Includes the child's record if the child is on this node.
-    InProgress(SpawnState, Option<Arc<ActorCell<A>>>),
+    /// The spawner must wait. `cell` is the child's record, if the child is on this node.
+    InProgress { state: SpawnState, cell: Option<Arc<ActorCell<A>>> },
 }
 
 /// The future of a [`Spawn`] that is in progress. If it is dropped before it completes, the child is killed or never
@@ -367,6 +378,7 @@ pub struct Spawning<A: Actor> {
     waiting: Waiting,
 }
 
+/// How a spawner waits for the outcome.
 enum SpawnState {
     /// Before the first poll, and after the answer.
     Idle,
@@ -385,8 +397,8 @@ impl SpawnState {
     /// immediately.
     fn waiting(node: &Node, spawn_reply: &mut SpawnReply, on_thread: bool) -> Option<Self> {
         if on_thread || spawn_reply.options.apart {
-            let born = spawn_reply.defer()?;
-            Some(Self::Apart(node.timeout(spawn_reply.options.answer_timeout(), born)))
+            let receiver = spawn_reply.defer()?;
+            Some(Self::Apart(node.timeout(spawn_reply.options.answer_timeout(), receiver)))
         } else if coop::has_budget_remaining() {
             None
         } else {
@@ -412,17 +424,20 @@ impl SpawnState {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyPid, SpawnError>> {
-        let born = match self {
+        let received = match self {
             Self::Idle => return Poll::Pending,
-            Self::Local(born) => ready!(Pin::new(born).poll(cx)),
-            Self::Apart(born) => {
-                ready!(Pin::new(born).poll(cx)).unwrap_or(Ok(Err(SpawnError::Timeout)))
-            }
+            Self::Local(receiver) => ready!(Pin::new(receiver).poll(cx)),
+            Self::Apart(receiver) => match ready!(Pin::new(receiver).poll(cx)) {
+                Some(received) => received,
+                None => Ok(Err(SpawnError::Timeout)),
+            },
             Self::Remote(spawned) => return spawned.as_mut().poll(cx),
         };
+
         // Drop the channel now instead of with the future, so that a late child learns that nobody is waiting.
         *self = Self::Idle;
-        Poll::Ready(born.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim))
+        let Ok(outcome) = received else { return Poll::Ready(Err(SpawnError::ShuttingDown)) };
+        Poll::Ready(outcome.map(PendingChild::claim))
     }
 }
 
@@ -435,26 +450,36 @@ impl<A: Actor> Future for Spawning<A> {
             match unstarted.begin() {
                 SpawnProgress::Running(cell) => {
                     // Spend budget, or a loop of spawns would starve all other tasks on its thread.
-                    let _ = coop::poll_proceed(cx).map(|unit| unit.made_progress());
+                    if let Poll::Ready(unit) = coop::poll_proceed(cx) {
+                        unit.made_progress();
+                    }
                     return Poll::Ready(Ok(Pid::local(cell)));
                 }
-                SpawnProgress::InProgress(state, cell) => {
+                SpawnProgress::InProgress { state, cell } => {
                     this.state = state;
                     this.cell = cell;
                 }
             }
         }
+
         let Poll::Ready(child) = this.state.poll(cx) else {
             this.waiting.on_pending(WakeBy::Waker(cx.waker()), || {
-                let node = || Some(Callee::Key(this.on.as_ref()?.to_string()));
-                let child = this.cell.clone().map(|cell| Callee::Local(cell)).or_else(node)?;
+                let child = match &this.cell {
+                    Some(cell) => Callee::Local(Arc::clone(cell) as _),
+                    None => Callee::Key(this.on.as_ref()?.to_string()),
+                };
                 Some((child, Awaited::Spawn))
             });
             return Poll::Pending;
         };
         this.waiting = Waiting::default();
+
         let child = child?;
-        Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::local)))
+        let pid = match this.cell.take() {
+            Some(cell) => Pid::local(cell),
+            None => Pid::typed(child),
+        };
+        Poll::Ready(Ok(pid))
     }
 }
 
@@ -471,8 +496,13 @@ impl<A: Actor> IntoFuture for Spawn<A> {
     type IntoFuture = Spawning<A>;
 
     fn into_future(self) -> Spawning<A> {
-        let (on, waiting) = (self.on.clone(), Waiting::default());
-        Spawning { unstarted: Some(self), state: SpawnState::Idle, cell: None, on, waiting }
+        Spawning {
+            on: self.on.clone(),
+            unstarted: Some(self),
+            state: SpawnState::Idle,
+            cell: None,
+            waiting: Waiting::default(),
+        }
     }
 }
 

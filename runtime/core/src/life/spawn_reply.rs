@@ -25,26 +25,27 @@ use crate::remote::wire::{CallRef, Header};
 /// A child that its spawner has not received yet. If this is dropped before it is claimed, the spawner has given up, so
 /// the child is killed and the parent's bonds with it are removed.
 #[derive(Debug)]
-pub(crate) struct PendingChild(Option<(AnyPid, LazyBox<Options>)>);
+pub(crate) struct PendingChild {
+    /// `None` once the child has been claimed.
+    pid: Option<AnyPid>,
+    options: LazyBox<Options>,
+}
 
 impl PendingChild {
     pub(crate) fn claim(mut self) -> AnyPid {
-        match self.0.take() {
-            Some((pid, _)) => pid,
-            None => unreachable!("it is claimed once"),
-        }
+        let Some(pid) = self.pid.take() else { unreachable!("it is claimed once") };
+        pid
     }
 }
 
 impl Drop for PendingChild {
     fn drop(&mut self) {
-        if let Some((pid, options)) = self.0.take()
-            && let Some(node) = pid.home().owner()
-        {
-            // Remove the parent's bonds first, so that the child's exit does not reach the parent.
-            unbind_parent(&node, &options, &pid);
-            node.signal(&pid, Signal::Kill);
-        }
+        let Some(pid) = self.pid.take() else { return };
+        let Some(node) = pid.home().owner() else { return };
+
+        // Remove the parent's bonds first, so that the child's exit does not reach the parent.
+        unbind_parent(&node, &self.options, &pid);
+        node.signal(&pid, Signal::Kill);
     }
 }
 
@@ -60,6 +61,7 @@ pub(crate) struct SpawnReply {
     pub(crate) answer: Answer,
 }
 
+/// How the spawner learns the outcome.
 pub(crate) enum Answer {
     /// The spawner has called `start_actor`, and takes the child from its return value. Most children have started by
     /// then, and need no channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
@@ -87,8 +89,8 @@ pub(crate) struct RemoteSpawner {
 impl SpawnReply {
     /// Creates a reply for a spawner on this node that waits on a channel for every outcome.
     pub(crate) fn with_channel(options: LazyBox<Options>) -> (Self, SpawnReceiver) {
-        let (sender, born) = oneshot::channel();
-        (Self { options, answer: Answer::Local(sender) }, born)
+        let (sender, receiver) = oneshot::channel();
+        (Self { options, answer: Answer::Local(sender) }, receiver)
     }
 
     /// Whether the spawner waits on this node, so that `init` may begin in its task.
@@ -104,11 +106,13 @@ impl SpawnReply {
 
     /// Opens a channel for the outcome, if the spawner has none yet.
     pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
-        matches!(self.answer, Answer::Returned).then(|| {
-            let (sender, born) = oneshot::channel();
-            self.answer = Answer::Local(sender);
-            born
-        })
+        if !matches!(self.answer, Answer::Returned) {
+            return None;
+        }
+
+        let (sender, receiver) = oneshot::channel();
+        self.answer = Answer::Local(sender);
+        Some(receiver)
     }
 
     /// Returns `Ready` when a spawner on this node has given up.
@@ -124,12 +128,13 @@ impl SpawnReply {
     /// Called when the child has started. Installs both halves of its bonds, then answers the spawner.
     pub(crate) fn succeed(self, node: &Node, child: &dyn AnyCell) {
         let Self { mut options, answer } = self;
-        let pid = child.core().pid();
         let core = child.core();
-        let parent = options.parent.clone().filter(|_| options.link);
-        let has_unlinked =
-            |parent: &AnyPid| core.with_bonds(|bonds| bonds.is_unlinked(parent)).unwrap_or(false);
-        if parent.as_ref().is_some_and(has_unlinked) {
+        let pid = core.pid();
+
+        let linked_parent = options.linked_parent().cloned();
+        if let Some(parent) = &linked_parent
+            && has_unlinked(core, parent)
+        {
             options.link = false;
         }
         if let Some(parent) = &options.parent {
@@ -138,23 +143,17 @@ impl SpawnReply {
             }
             node.bond(pid, parent);
         }
-        // Runs once the parent has its half of the link. One of the two may have unlinked before that, in which case
-        // this removes the parent's half again.
-        let repair_link = || {
-            if let Some(parent) = parent.filter(has_unlinked) {
-                node.signal_by(core.lane(), &parent, unlink_parent_half(node, core, &parent));
-            }
-        };
+
         match answer {
             Answer::Returned => {
                 bind_parent(node, &options, pid);
-                repair_link();
+                repair_link(node, core, linked_parent);
             }
             Answer::Local(sender) => {
                 let parent = bind_parent(node, &options, pid);
                 // Do this before the parent learns of the child, because any later change to the link is the parent's
                 // own decision.
-                repair_link();
+                repair_link(node, core, linked_parent);
                 if let Some(pending_child) = deliver_child(options, pid.clone(), parent) {
                     // If the spawner has given up, the pending child is dropped here, which kills it.
                     panics::send_answer(sender, Ok(pending_child));
@@ -169,7 +168,7 @@ impl SpawnReply {
                     // The parent's node was lost before this child's bond with it was recorded.
                     forget_parent(core, &options);
                 }
-                repair_link();
+                repair_link(node, core, linked_parent);
             }
         }
     }
@@ -190,15 +189,24 @@ impl SpawnReply {
     }
 }
 
-/// Returns the signal that removes the half of a link that only the parent has. Link signals from the parent are
-/// ignored until it has acknowledged this signal.
-fn unlink_parent_half(node: &Node, core: &Core, parent: &AnyPid) -> Signal {
+fn has_unlinked(child: &Core, parent: &AnyPid) -> bool {
+    child.with_bonds(|bonds| bonds.is_unlinked(parent)).unwrap_or(false)
+}
+
+/// Called once the parent has its half of the link. If either side has unlinked before that, removes that half again.
+fn repair_link(node: &Node, core: &Core, linked_parent: Option<AnyPid>) {
+    let Some(parent) = &linked_parent else { return };
+    if !has_unlinked(core, parent) {
+        return;
+    }
+
+    // Link signals from the parent are ignored until it has acknowledged this unlink.
     let unlink = node.next_ref();
     let _ = core.with_bonds(|bonds| {
         bonds.link(parent.clone());
         bonds.unlink(parent, unlink)
     });
-    Signal::Unlink { from: core.pid().clone(), unlink }
+    node.signal_by(core.lane(), parent, Signal::Unlink { from: core.pid().clone(), unlink });
 }
 
 /// Handles the loss of the parent's node: kills a linked child, and removes the parent's monitor.
@@ -206,15 +214,19 @@ fn forget_parent(core: &Core, options: &Options) {
     if options.link {
         core.kill(ExitReason::NoConnection);
     }
-    if let Some((parent, monitor)) = options.parent.as_ref().zip(options.monitor) {
+    if let Some(parent) = &options.parent
+        && let Some(monitor) = options.monitor
+    {
         let _ = core.with_bonds(|bonds| bonds.remove_watcher(parent.clone(), monitor));
     }
 }
 
 /// Removes the parent's half of the bonds, as if it had never existed.
 fn unbind_parent(node: &Node, options: &Options, child: &AnyPid) {
-    let parent = options.parent.as_ref().filter(|parent| parent.is_local());
-    if let Some(cell) = parent.and_then(|parent| node.cell(parent.serial())) {
+    if let Some(parent) = &options.parent
+        && parent.is_local()
+        && let Some(cell) = node.cell(parent.serial())
+    {
         let _ = cell.core().with_bonds(|bonds| bonds.forget(child, options.monitor));
     }
 }
@@ -236,11 +248,12 @@ fn deliver_child(
     child: AnyPid,
     parent: Option<Arc<dyn AnyCell>>,
 ) -> Option<PendingChild> {
-    let Some(request) = options.if_set().and_then(|it| it.request.take()) else {
-        return Some(PendingChild(Some((child, options))));
+    let Some(request) = options.if_set().and_then(|options| options.request.take()) else {
+        return Some(PendingChild { pid: Some(child), options });
     };
+
     // If there is no parent, the pending child is dropped here, which kills it.
-    let pending_child = PendingChild(Some((child.clone(), options)));
+    let pending_child = PendingChild { pid: Some(child.clone()), options };
     request.on_started(&*parent?, &child, pending_child);
     None
 }
@@ -252,9 +265,11 @@ pub(super) fn bind_parent(
     child: &AnyPid,
 ) -> Option<Arc<dyn AnyCell>> {
     let parent = options.parent.as_ref()?;
-    let cell = node.cell(parent.serial()).filter(|_| parent.is_local());
-    let bound = cell.as_ref().map(|cell| {
-        cell.core().with_bonds(|bonds| {
+    let cell = if parent.is_local() { node.cell(parent.serial()) } else { None };
+
+    let mut is_bound = false;
+    if let Some(cell) = &cell {
+        let bound = cell.core().with_bonds(|bonds| {
             if options.link {
                 // Handle this as if the child had sent a link signal, because the parent may have learned of the child
                 // in another way, and may have unlinked already.
@@ -266,9 +281,11 @@ pub(super) fn bind_parent(
             if let Some(monitor) = options.monitor {
                 bonds.monitor(monitor, child.clone());
             }
-        })
-    });
-    if matches!(bound, Some(Ok(()))) {
+        });
+        is_bound = bound.is_ok();
+    }
+
+    if is_bound {
         node.bond(parent, child);
     } else if options.link {
         node.signal_by(LaneKey::of_actor(parent.serial()), child, Signal::no_proc_exit(parent));

@@ -102,12 +102,17 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             }
             Locality::Remote(_) => (Reply::nowhere(), None),
         };
+
         // The reply of an actor that is written by hand cannot be reached once it is in the message.
-        let mut caller = (!A::EXPOSES_REPLIES && answer.is_some()).then(|| reply.attach_caller());
+        let mut caller = None;
+        if !A::EXPOSES_REPLIES && answer.is_some() {
+            caller = Some(reply.attach_caller());
+        }
         let mut message = make(reply);
         if A::DEFERS_REPLIES && answer.is_some() {
             caller = attach_caller::<A, R>(&mut message);
         }
+
         let pid = pid.clone();
         Self { message, pid, answer, caller, decode, timeout: None, recorded: Recorded::Everything }
     }
@@ -144,14 +149,18 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         pending
     }
 
+    /// `is_awaited` is `false` if the caller uses [`Call::send`].
     #[inline]
     fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
         let timeout = self.time_limit();
         let Self { message, pid, answer, caller, decode, recorded, .. } = self;
+
+        // A durable handler's messages must wait for its commit, which a direct call cannot do.
         if holds_effects() {
             let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
             return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
         }
+
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
                 let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
@@ -160,14 +169,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             (Locality::Remote(any), _) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
                 let message = Typed::<A>::new(message);
-                match send_remote(
-                    &any,
-                    LaneKey::of_sender(),
-                    &message,
-                    decode,
-                    timeout,
-                    &mut tracking,
-                ) {
+                let lane = LaneKey::of_sender();
+                match send_remote(&any, lane, &message, decode, timeout, &mut tracking) {
                     Ok(state) => PendingCall { state, deadline, detach: None, tracking },
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
@@ -187,7 +190,8 @@ fn attach_caller<A: Actor, R: 'static>(message: &mut A::Message) -> Option<Arc<L
         return None;
     }
     let reply: &mut dyn Any = A::reply_of(message)?;
-    reply.downcast_mut().map(Reply::<R>::attach_caller)
+    let reply = reply.downcast_mut::<Reply<R>>()?;
+    Some(reply.attach_caller())
 }
 
 #[inline]
@@ -202,6 +206,7 @@ fn send_local<A: Actor, R>(
     if let Some(caller) = caller {
         caller.set_deadline(deadline.earliest());
     }
+
     let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
         Ok(Some(pushing)) => {
@@ -212,6 +217,7 @@ fn send_local<A: Actor, R>(
     PendingCall { state, deadline, detach: None, tracking }
 }
 
+/// Encodes a call, and sends it to the callee's node.
 fn send_remote<R: Send + 'static>(
     to: &AnyPid,
     sender: LaneKey,
@@ -222,8 +228,10 @@ fn send_remote<R: Send + 'static>(
 ) -> Result<Pending<R>, CastError> {
     let peer = to.home();
     if peer.is_own() {
+        // The pid is of this node, but its actor has exited or is of another type.
         return Err(CastError::NoProc);
     }
+
     let method = message.identify(peer)?;
     let decode = decode.ok_or_else(|| message.local_only())?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
@@ -232,6 +240,7 @@ fn send_remote<R: Send + 'static>(
     send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }
 
+/// Reserves a slot for the answer, and then sends the call.
 #[inline]
 fn send_encoded<R: Send + 'static>(
     to: &AnyPid,
@@ -244,9 +253,11 @@ fn send_encoded<R: Send + 'static>(
 ) -> Result<Pending<R>, CastError> {
     let peer = to.home();
     let to = to.serial();
-    let no_connection = || CastError::NoConnection(peer.instance().node.clone());
-    let node = peer.owner().ok_or_else(no_connection)?;
+    let Some(node) = peer.owner() else {
+        return Err(CastError::NoConnection(peer.instance().node.clone()));
+    };
     tracking.on_remote_send(&node);
+
     let call = lane.number(node.next_call());
     let answer = Arc::new(AnswerCell::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
@@ -256,7 +267,7 @@ fn send_encoded<R: Send + 'static>(
     let options = SendOptions::request(lane, call, timeout);
     match peer.send_method(options, ReceiverKey::of_actor(to), method, header, payload) {
         Ok(accepted) => {
-            let queued = accepted.is_queued.then_some(timeout);
+            let queued = if accepted.is_queued { Some(timeout) } else { None };
             Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to, lane, queued })
         }
         Err(error) => {
@@ -338,12 +349,13 @@ impl<R: Send + 'static> PendingCall<R> {
         let deadline = Deadline::from_first_poll(timeout);
         let PushedCall { outcome, tracking } =
             adapter.push_call(message, Arc::clone(&callee), &mut |reply| {
-                if let Some(reply) = (reply as &mut dyn Any).downcast_mut::<Reply<R>>() {
-                    let caller = reply.attach_caller();
-                    caller.set_deadline(deadline.earliest());
-                    if let Some(kept) = kept_caller.take() {
-                        *kept = Some(caller);
-                    }
+                let reply: &mut dyn Any = reply;
+                let Some(reply) = reply.downcast_mut::<Reply<R>>() else { return };
+
+                let caller = reply.attach_caller();
+                caller.set_deadline(deadline.earliest());
+                if let Some(kept) = kept_caller.take() {
+                    *kept = Some(caller);
                 }
             });
 
@@ -370,6 +382,7 @@ impl<R: Send + 'static> PendingCall<R> {
             Some(adapter) => cell.push_exempt_call(&mut *adapter.wrap(message)),
             None => cell.push_exempt_call(message),
         }
+
         let state = Pending::Local { answer, callee: cell };
         Self { state, deadline: Deadline::from_first_poll(timeout), detach: None, tracking }
     }
@@ -405,19 +418,22 @@ impl<R: Send + 'static> PendingCall<R> {
 
     /// Moves the wait into a task if the call is still on this node, so that it is not treated as abandoned.
     fn detach(&mut self) {
-        if self.state.is_skipped_if_dropped()
-            && self.state.is_unanswered()
-            && let Some(node) = self.state.callee().and_then(|callee| callee.home().owner())
-        {
-            let state =
-                std::mem::replace(&mut self.state, Pending::Failed(Box::new(CallError::Timeout)));
-            let deadline =
-                std::mem::replace(&mut self.deadline, Deadline::from_first_poll(CALL_TIMEOUT_MAX));
-            node.run(Self { state, deadline, detach: None, tracking: self.tracking.take() });
+        if !self.state.is_skipped_if_dropped() || !self.state.is_unanswered() {
+            return;
         }
+        let Some(callee) = self.state.callee() else { return };
+        let Some(node) = callee.home().owner() else { return };
+
+        // `self` is being dropped, so the values that it keeps are only placeholders.
+        let state =
+            std::mem::replace(&mut self.state, Pending::Failed(Box::new(CallError::Timeout)));
+        let deadline =
+            std::mem::replace(&mut self.deadline, Deadline::from_first_poll(CALL_TIMEOUT_MAX));
+        node.run(Self { state, deadline, detach: None, tracking: self.tracking.take() });
     }
 }
 
+/// What a [`PendingCall`] is waiting for.
 enum Pending<R> {
     /// The mailbox is full, and its policy is to wait.
     Pushing {
@@ -426,10 +442,9 @@ enum Pending<R> {
         answer: Option<Box<oneshot::Receiver<Answer<R>>>>,
         callee: Arc<dyn AnyCell>,
     },
-    Local {
-        answer: oneshot::Receiver<Answer<R>>,
-        callee: Arc<dyn AnyCell>,
-    },
+    /// An actor of this node has accepted the call.
+    Local { answer: oneshot::Receiver<Answer<R>>, callee: Arc<dyn AnyCell> },
+    /// The call is for an actor on another node.
     Remote {
         answer: Arc<AnswerCell<Answer<R>>>,
         call: CallRef,
@@ -440,10 +455,7 @@ enum Pending<R> {
         queued: Option<Timeout>,
     },
     /// The actor dropped the reply without sending it, so it is either exiting or will never answer.
-    Unanswered {
-        ended: oneshot::Receiver<ExitReason>,
-        callee: Arc<dyn AnyCell>,
-    },
+    Unanswered { ended: oneshot::Receiver<ExitReason>, callee: Arc<dyn AnyCell> },
     /// Boxed to keep the future small enough to be moved without a call of `memcpy`.
     Failed(Box<CallError>),
 }
@@ -468,6 +480,7 @@ impl<R> Pending<R> {
         }
     }
 
+    /// Whether the call is still on this node, where it is skipped if nobody waits for its answer.
     fn is_skipped_if_dropped(&self) -> bool {
         match self {
             Self::Local { .. } | Self::Pushing { .. } => true,
@@ -480,13 +493,15 @@ impl<R> Pending<R> {
     #[cold]
     fn expire(&self) -> CallError {
         match self {
-            Self::Pushing { pushing, .. } if pushing.withdraw() => CallError::Overloaded,
+            Self::Pushing { pushing, .. } => {
+                let is_unsent = pushing.withdraw();
+                if is_unsent { CallError::Overloaded } else { CallError::Timeout }
+            }
             Self::Remote { peer, call, queued: Some(timeout), .. } => {
                 let is_unsent = peer.expire(*call, *timeout);
                 if is_unsent { CallError::Overloaded } else { CallError::Timeout }
             }
             Self::Local { .. }
-            | Self::Pushing { .. }
             | Self::Remote { .. }
             | Self::Unanswered { .. }
             | Self::Failed(_) => CallError::Timeout,
@@ -509,30 +524,27 @@ impl<R> Pending<R> {
 impl<R> PendingCall<R> {
     /// The error, if the call could not be sent.
     fn failed(self) -> Option<CallError> {
-        match &self.state {
-            Pending::Failed(error) => Some(CallError::clone(error)),
-            Pending::Local { .. }
-            | Pending::Remote { .. }
-            | Pending::Pushing { .. }
-            | Pending::Unanswered { .. } => None,
-        }
+        let Pending::Failed(error) = &self.state else { return None };
+        Some(CallError::clone(error))
     }
 
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Answer<R>> {
         loop {
             match &mut self.state {
                 Pending::Pushing { pushing, answer, callee } => {
-                    match (ready!(pushing.poll(cx)), answer.take()) {
-                        (true, Some(answer)) => {
+                    let is_pushed = ready!(pushing.poll(cx));
+                    match answer.take() {
+                        Some(answer) if is_pushed => {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer: *answer, callee };
                         }
-                        (true | false, _) => return Poll::Ready(Err(CallError::NoProc.into())),
+                        Some(_) | None => return Poll::Ready(Err(CallError::NoProc.into())),
                     }
                 }
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
                     Poll::Ready(Ok(answer)) => return Poll::Ready(answer),
                     Poll::Ready(Err(_)) => {
+                        // The `Reply` was dropped. If the actor is exiting, the caller gets its exit reason.
                         let ended = callee.core().when_unanswerable();
                         let callee = Arc::clone(callee);
                         self.state = Pending::Unanswered { ended, callee };
@@ -541,9 +553,11 @@ impl<R> PendingCall<R> {
                 },
                 Pending::Remote { answer, .. } => return answer.poll(cx),
                 Pending::Unanswered { ended, .. } => {
-                    return Pin::new(ended).poll(cx).map(|reason| {
-                        Err(reason.map_or(CallError::NoProc, CallError::Down).into())
-                    });
+                    let error = match ready!(Pin::new(ended).poll(cx)) {
+                        Ok(reason) => CallError::Down(reason),
+                        Err(_) => CallError::NoProc,
+                    };
+                    return Poll::Ready(Err(error.into()));
                 }
                 Pending::Failed(error) => {
                     // Spend budget, or a retry loop would keep the callee's supervisor from running.
@@ -575,7 +589,9 @@ impl<R> PendingCall<R> {
             self.state = Pending::Failed(Box::new(error.clone()));
             return Poll::Ready(error);
         }
-        polled.map(|()| self.state.expire())
+
+        ready!(polled);
+        Poll::Ready(self.state.expire())
     }
 
     /// This also ends a wait that is noted in the deadline's slot, although the caller may keep the future.
@@ -588,6 +604,7 @@ impl<R> PendingCall<R> {
         }
     }
 
+    /// Ends the call with an error, and records the failure.
     #[cold]
     #[inline(never)]
     fn fail(&mut self, failed: Failed) -> Poll<Result<R, CallError>> {
@@ -595,11 +612,13 @@ impl<R> PendingCall<R> {
         if let Pending::Remote { call, peer, .. } = &self.state {
             drop(peer.take_slot(*call));
         }
+
         let error = if self.tracking.is_attempt() { failed.into_trusted() } else { failed.error };
         self.tracking.on_failure(self.state.callee().as_ref(), Failure::of(&error));
         Poll::Ready(Err(error))
     }
 
+    /// Returns a call that could not be sent, and so fails with `error`.
     #[cold]
     #[inline(never)]
     fn unsent(
@@ -613,6 +632,7 @@ impl<R> PendingCall<R> {
         Self { state: Pending::Failed(Box::new(error)), deadline, detach: None, tracking }
     }
 
+    /// Records that the caller has dropped the call before its answer.
     #[cold]
     #[inline(never)]
     fn abandon(&mut self) {
@@ -654,21 +674,22 @@ impl<R> Drop for PendingCall<R> {
             self.abandon();
         }
         self.cancel_deadline();
-        match &self.state {
-            // An answered call has no slot, so it need not take the lock that all callers share.
-            Pending::Remote { answer, call, peer, lane, queued, .. } if answer.is_open() => {
-                if peer.take_slot(*call).is_some() && self.detach.is_none() {
-                    let is_withdrawn = queued.is_some() && peer.withdraw(*call);
-                    if !is_withdrawn {
-                        peer.cancel(*lane, *call);
-                    }
-                }
-            }
-            Pending::Remote { .. }
-            | Pending::Local { .. }
-            | Pending::Pushing { .. }
-            | Pending::Unanswered { .. }
-            | Pending::Failed(_) => {}
+
+        let Pending::Remote { answer, call, peer, lane, queued, .. } = &self.state else { return };
+        // An answered call has no slot, so it need not take the lock that all callers share.
+        if !answer.is_open() {
+            return;
+        }
+
+        // A call that was sent and never awaited is not cancelled.
+        let had_slot = peer.take_slot(*call).is_some();
+        if !had_slot || self.detach.is_some() {
+            return;
+        }
+
+        let is_withdrawn = queued.is_some() && peer.withdraw(*call);
+        if !is_withdrawn {
+            peer.cancel(*lane, *call);
         }
     }
 }

@@ -102,8 +102,11 @@ impl RemoteMethods {
         let check = Checks::method(checks, index);
         let declared =
             MethodId { type_name: self.type_name, key, check, encoding: Encoding::Declared };
-        let positional = Checks::positional(checks).get(index);
-        Some(positional.map_or(declared, |positional| reader.choose(declared, positional)))
+
+        match Checks::positional(checks).get(index) {
+            Some(positional) => Some(reader.choose(declared, positional)),
+            None => Some(declared),
+        }
     }
 }
 
@@ -184,7 +187,7 @@ pub(crate) trait AnyMessage: Any + Send {
 /// An item of a mailbox of any type.
 pub(crate) type AnyItem = Item<Box<dyn AnyMessage>>;
 
-/// The implementation of [`AnyMessage`].
+/// The implementation of [`AnyMessage`]. It holds `None` once the message has been moved out.
 pub(crate) struct Typed<A: Actor>(Option<A::Message>);
 
 impl<A: Actor> Typed<A> {
@@ -217,19 +220,23 @@ impl<A: Actor> Typed<A> {
         typed.0 = Some(message);
     }
 
+    /// Boxes the message of an item, for code that does not know the actor type.
     pub(crate) fn erase(item: Item<A::Message>) -> AnyItem {
         let (message, trace) = match item {
             Item::Message(message) => (message, None),
-            Item::Traced(traced) => (traced.1, Some(traced.0)),
+            Item::Traced(traced) => (traced.message, Some(traced.trace)),
             Item::Info(info) => return Item::Info(info),
         };
         Item::new(Box::new(Self::new(message)), trace)
     }
 
+    /// Undoes [`Typed::erase`].
     pub(crate) fn restore(item: AnyItem) -> Item<A::Message> {
         match item {
             Item::Message(mut message) => Item::Message(Self::take_from(&mut *message)),
-            Item::Traced(mut traced) => Item::new(Self::take_from(&mut *traced.1), Some(traced.0)),
+            Item::Traced(mut traced) => {
+                Item::new(Self::take_from(&mut *traced.message), Some(traced.trace))
+            }
             Item::Info(info) => Item::Info(info),
         }
     }
@@ -298,6 +305,7 @@ impl<A: Actor> AnyMessage for Typed<A> {
         let Some(cell) = (to as &dyn Any).downcast_ref::<ActorCell<A>>() else {
             return Err(Refused::Closed(()));
         };
+
         let (message, refused) = match cell.offer(self.take(), 0) {
             Ok(()) => return Ok(()),
             Err(Refused::Full(message)) => (message, Refused::Full(())),
@@ -323,9 +331,12 @@ impl dyn AnyMessage {
 
     #[inline]
     pub(crate) fn identify_for(&self, reader: Reader<'_>) -> Result<MethodId, CastError> {
-        let method =
-            self.remote_method().and_then(|method| method.among.identify_for(method.index, reader));
-        method.ok_or_else(|| self.local_only())
+        if let Some(method) = self.remote_method()
+            && let Some(id) = method.among.identify_for(method.index, reader)
+        {
+            return Ok(id);
+        }
+        Err(self.local_only())
     }
 
     /// Returns `None` if the actor type or interface that declares the message's method has no wire name.
@@ -342,20 +353,25 @@ impl dyn AnyMessage {
     }
 
     pub(crate) fn method_name(&self) -> &'static str {
-        let remote =
-            self.remote_method().and_then(|method| (method.among.methods)().get(method.index));
-        let local = || self.actor_type().method_name(self.called().index());
-        remote.map(|method| method.name).or_else(local).unwrap_or_default()
+        if let Some(remote) = self.remote_method()
+            && let Some(method) = (remote.among.methods)().get(remote.index)
+        {
+            return method.name;
+        }
+        self.actor_type().method_name(self.called().index()).unwrap_or_default()
     }
 
     /// The error for a message that cannot be sent to another node.
     #[cold]
     pub(crate) fn local_only(&self) -> CastError {
         let actor = self.actor_type();
-        let declaring =
-            actor.interface_with(self.called().index()).map_or(actor, |listed| listed.proxy);
+        let declaring = match actor.interface_with(self.called().index()) {
+            Some(listed) => listed.proxy,
+            None => actor,
+        };
         let name = (declaring.name)();
         let noun = if declaring.is_proxy() { "trait" } else { "actor type" };
+
         CastError::BadMessage(match self.remote_method() {
             Some(_) => {
                 format!("`{}` of {name} works only on the actor's own node", self.method_name())

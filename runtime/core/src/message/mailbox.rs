@@ -28,7 +28,7 @@ use std::task::Waker;
 pub(crate) use arrived::Arrived;
 use contention::Backoff;
 pub use item::Overflow;
-pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused};
+pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused, Traced};
 pub(crate) use remote::{Arrival, Verdict};
 use state::{Locked, State, StopRequest};
 use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
@@ -88,13 +88,14 @@ impl AnyMailbox {
     /// the lock.
     pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
         let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        if !state.closed {
-            state.tell_watches(Incoming::Event(&info));
-            locked.queue.push_info(info);
-            if is_urgent() {
-                self.wake(locked);
-            }
+        if locked.state.closed {
+            return;
+        }
+
+        locked.state.tell_watches(Incoming::Event(&info));
+        locked.queue.push_info(info);
+        if is_urgent() {
+            self.wake(locked);
         }
     }
 
@@ -135,11 +136,14 @@ impl AnyMailbox {
     pub(crate) fn shut(&self) -> bool {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if state.closed || std::mem::replace(&mut state.is_shut, true) {
+        if state.closed || state.is_shut {
             return false;
         }
+
+        state.is_shut = true;
         let wakeups = state.take_waiting();
         drop(locked);
+
         if let Some(wakeups) = wakeups {
             wakeups.wake(self);
         }
@@ -162,6 +166,7 @@ impl AnyMailbox {
         let state = &mut self.locked.lock().state;
         state.pressure.watches.retain(Inlet::is_open);
         state.pressure.watches.push(inlet);
+        // Only the slow path of a push tells the watches, so every push must take it.
         state.next_check_at = 0;
     }
 
@@ -188,15 +193,14 @@ impl AnyMailbox {
     /// arrives before, it would otherwise evict a message that the actor is ready to handle.
     #[inline]
     pub(crate) fn protect_queued(&self) {
-        if self.overflow == Overflow::DropOldest {
-            let mut locked = self.locked.lock();
-            let state = &mut locked.state;
-            if self.handled() >= state.taken
-                && state.queued() <= self.capacity
-                && !state.is_watched()
-            {
-                state.next_check_at = state.pushed.saturating_add(self.capacity);
-            }
+        if self.overflow != Overflow::DropOldest {
+            return;
+        }
+
+        let state = &mut self.locked.lock().state;
+        let has_finished_batch = self.handled() >= state.taken;
+        if has_finished_batch && state.queued() <= self.capacity && !state.is_watched() {
+            state.next_check_at = state.pushed.saturating_add(self.capacity);
         }
     }
 
@@ -234,7 +238,9 @@ impl AnyMailbox {
     /// must fail, or its reply would seem to confirm that cast.
     pub(crate) fn note_left(&self, is_call: bool) -> bool {
         let state = &mut self.locked.lock().state;
-        state.has_left_cast |= !is_call;
+        if !is_call {
+            state.has_left_cast = true;
+        }
         !state.has_left_cast
     }
 
@@ -261,7 +267,9 @@ impl AnyMailbox {
         let len = state.pushed.saturating_sub(handled);
         let in_batch = len.saturating_sub(state.queued());
         let since = if in_batch > 0 { state.batch_queued_at } else { state.queued_at };
-        let oldest = (len > 0 && since.as_ticks() > 0).then(|| since.elapsed().into());
+        let oldest =
+            if len > 0 && since.as_ticks() > 0 { Some(since.elapsed().into()) } else { None };
+
         Fill {
             len,
             bytes: len * u64::from(self.slot_bytes) + state.held_bytes(handled),
@@ -274,6 +282,7 @@ impl AnyMailbox {
         }
     }
 
+    /// Releases the lock, and then wakes the actor if it is waiting.
     fn wake(&self, mut locked: Guard<'_>) {
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
         drop(locked);

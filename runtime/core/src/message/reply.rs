@@ -45,18 +45,34 @@ pub struct Reply<R> {
     to: ManuallyDrop<Option<Destination<R>>>,
 }
 
+/// Where an answer goes. `Local` and `Remote` lead to the caller, and each other variant wraps another [`Reply`].
 enum Destination<R> {
     Local(oneshot::Sender<Answer<R>>),
     /// Boxed to keep calls small, since they determine the size of the other messages in a mailbox.
-    Remote(Box<(RemoteReply, Encode<R>)>),
+    Remote(Box<Remote<R>>),
     /// A reply that a handler has received. A drain waits for it.
     Deferred(Box<Deferred<R>>),
     /// The caller wants its message back if the actor does not start to handle it.
-    Returnable(Box<(Reply<R>, ReturnSlot)>),
+    Returnable(Box<Returnable<R>>),
     /// A reply that must pass the actor's output gate.
     Held(Box<Held<R>>),
     /// A local call whose handler may take the `Reply`, and so may forward it or check for a cancellation.
-    Attached(Box<(Reply<R>, Arc<LocalCaller>)>),
+    Attached(Box<Attached<R>>),
+}
+
+struct Remote<R> {
+    reply: RemoteReply,
+    encode: Encode<R>,
+}
+
+struct Returnable<R> {
+    reply: Reply<R>,
+    slot: ReturnSlot,
+}
+
+struct Attached<R> {
+    reply: Reply<R>,
+    caller: Arc<LocalCaller>,
 }
 
 struct Deferred<R> {
@@ -71,19 +87,21 @@ impl<R> Destination<R> {
     /// This is not inlined, so that the answer to a local call needs no large stack frame.
     #[inline(never)]
     fn answer(self, answer: Answer<R>) {
-        match (self, answer) {
-            (Self::Local(sender), answer) => send_answer(sender, answer),
-            (Self::Remote(remote_call), Ok(value)) => {
-                let (remote, encode) = *remote_call;
-                remote.send(&mut |out| encode(&value, out));
+        match self {
+            Self::Local(sender) => send_answer(sender, answer),
+            Self::Remote(remote) => {
+                let Remote { reply, encode } = *remote;
+                match answer {
+                    Ok(value) => reply.send(&mut |out| encode(&value, out)),
+                    Err(failed) => reply.fail(failed),
+                }
             }
-            (Self::Remote(remote_call), Err(failed)) => remote_call.0.fail(failed),
-            (Self::Deferred(deferred), answer) => {
+            Self::Deferred(deferred) => {
                 deferred.reply.answer(answer.map_err(|failed| Failed::by_handler(failed.error)));
             }
-            (Self::Attached(attached), answer) => attached.0.answer(answer),
-            (Self::Returnable(returnable), answer) => returnable.0.answer(answer),
-            (Self::Held(held), answer) => (held.pass)(*held, answer),
+            Self::Attached(attached) => attached.reply.answer(answer),
+            Self::Returnable(returnable) => returnable.reply.answer(answer),
+            Self::Held(held) => (held.pass)(*held, answer),
         }
     }
 }
@@ -119,14 +137,14 @@ impl<R> Reply<R> {
     pub fn is_given_up(&self) -> bool {
         match &*self.to {
             Some(Destination::Local(sender)) => sender.is_closed(),
-            Some(Destination::Remote(remote_call)) => remote_call.0.0.is_given_up(),
+            Some(Destination::Remote(remote)) => remote.reply.call.is_given_up(),
             // A queued call is never `Deferred`, so a cancellation cannot make an actor skip it.
             Some(Destination::Deferred(deferred)) => {
                 deferred.reply.is_given_up() || deferred.reply.is_cancelled()
             }
-            Some(Destination::Returnable(returnable)) => returnable.0.is_given_up(),
+            Some(Destination::Returnable(returnable)) => returnable.reply.is_given_up(),
             Some(Destination::Held(held)) => held.reply.is_given_up(),
-            Some(Destination::Attached(attached)) => attached.0.is_given_up(),
+            Some(Destination::Attached(attached)) => attached.reply.is_given_up(),
             None => false,
         }
     }
@@ -143,14 +161,7 @@ impl<R> Reply<R> {
     pub(crate) fn transfer(mut self, to: Arc<dyn AnyCell>) -> Option<Arc<RemoteCall>> {
         match self.to.take()? {
             Destination::Deferred(deferred) => deferred.reply.transfer(to),
-            Destination::Remote(remote_call) => {
-                let back = &remote_call.0.0;
-                *back.state.lock() = ReplyState::Sent;
-                let peer = Arc::clone(&back.peer);
-                let state = Mutex::new(ReplyState::Arriving);
-                let encoding = OnceLock::new();
-                Some(Arc::new(RemoteCall { peer, callee: to, state, encoding, ..**back }))
-            }
+            Destination::Remote(remote) => Some(remote.reply.call.transfer(to)),
             Destination::Local(_)
             | Destination::Returnable(_)
             | Destination::Held(_)
@@ -158,17 +169,13 @@ impl<R> Reply<R> {
         }
     }
 
+    /// Records that a handler has received the reply. `pending` and `busy` are held until the reply is sent or dropped.
     pub(crate) fn mark_deferred(&mut self, pending: Arc<dyn Send + Sync>, busy: Option<Busy>) {
         let reply = Self::leading_to(self.to.take());
-        *self.to = Some(Destination::Deferred(Box::new(Deferred {
-            reply,
-            _busy: busy,
-            _pending: pending,
-        })));
+        let deferred = Deferred { reply, _busy: busy, _pending: pending };
+        *self.to = Some(Destination::Deferred(Box::new(deferred)));
     }
-}
 
-impl<R> Reply<R> {
     /// Makes the call fail with `error`, instead of replying with a value.
     ///
     /// The caller of a [`Pid`](crate::Pid) receives the error unchanged. A [`Ref`](crate::Ref) never sends a call again
@@ -191,14 +198,15 @@ impl<R> Reply<R> {
         to: ReplyTo,
         encode: fn(&R, &mut Envelope) -> Result<(), postcard::Error>,
     ) -> Self {
-        Self::leading_to(to.0.map(|remote| Destination::Remote(Box::new((remote, encode)))))
+        let Some(reply) = to.0 else { return Self::nowhere() };
+        Self::leading_to(Some(Destination::Remote(Box::new(Remote { reply, encode }))))
     }
 
     /// Whether the call has reached an actor with `evolve` from a build without that option.
     #[doc(hidden)]
     #[must_use]
     pub fn is_positional(&self) -> bool {
-        self.remote_call().is_some_and(|call| call.encoding.get() == Some(&Encoding::Positional))
+        self.remote_call().is_some_and(RemoteCall::is_positional)
     }
 
     /// Creates a reply handle, and the receiver of its answer.
@@ -250,7 +258,9 @@ impl<R> fmt::Debug for Reply<R> {
 pub struct ReplyTo(pub(crate) Option<RemoteReply>);
 
 /// The reply handle of one call from another node.
-pub(crate) struct RemoteReply(pub(crate) Arc<RemoteCall>);
+pub(crate) struct RemoteReply {
+    pub(crate) call: Arc<RemoteCall>,
+}
 
 /// The state of a call from another node, shared by its reply handle and the session reader that delivers the call.
 pub(crate) struct RemoteCall {
@@ -315,13 +325,40 @@ impl RemoteCall {
         self.call
     }
 
-    fn is_given_up(&self) -> bool {
+    pub(super) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    pub(super) fn is_positional(&self) -> bool {
+        self.encoding.get() == Some(&Encoding::Positional)
+    }
+
+    /// Returns the same call with another callee. `self` then counts as answered.
+    pub(super) fn transfer(&self, callee: Arc<dyn AnyCell>) -> Arc<Self> {
+        *self.state.lock() = ReplyState::Sent;
+        Arc::new(Self {
+            peer: Arc::clone(&self.peer),
+            callee,
+            state: Mutex::new(ReplyState::Arriving),
+            encoding: OnceLock::new(),
+            ..*self
+        })
+    }
+
+    /// Whether the call has expired, or its session is or may be lost.
+    pub(super) fn is_given_up(&self) -> bool {
         let now = Instant::now();
-        let is_in_doubt = || self.peer.session().is_some_and(|it| it.outlet.is_in_doubt());
+        if self.deadline <= now {
+            return true;
+        }
+        if self.arrived + STANDSTILL_MIN <= now
+            && self.peer.session().is_some_and(|session| session.outlet.is_in_doubt())
+        {
+            return true;
+        }
+
         // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
-        self.deadline <= now
-            || (self.arrived + STANDSTILL_MIN <= now && is_in_doubt())
-            || self.breaks != self.peer.breaks()
+        self.breaks != self.peer.breaks()
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
@@ -330,16 +367,14 @@ impl RemoteCall {
 
     /// Notes that the call is in the mailbox. Its reply may have been dropped already.
     pub(crate) fn enqueued(self: &Arc<Self>) {
-        let before = {
-            let mut state = self.state.lock();
-            let before = *state;
-            if before == ReplyState::Arriving {
-                *state = ReplyState::Enqueued;
+        let mut state = self.state.lock();
+        match *state {
+            ReplyState::Arriving => *state = ReplyState::Enqueued,
+            ReplyState::Dropped => {
+                drop(state);
+                self.refuse_on_exit();
             }
-            before
-        };
-        if before == ReplyState::Dropped {
-            self.refuse_on_exit();
+            ReplyState::Enqueued | ReplyState::Sent => {}
         }
     }
 
@@ -351,12 +386,17 @@ impl RemoteCall {
 
     fn refuse_by(&self, lane: LaneKey, error: CallError) {
         // Peers from before `TooLarge` was added cannot decode it, and it is not meant for answers.
-        let is_new = matches!(error, CallError::TooLarge { .. });
-        let error = if is_new { CallError::BadMessage(error.to_string()) } else { error };
+        let error = if matches!(error, CallError::TooLarge { .. }) {
+            CallError::BadMessage(error.to_string())
+        } else {
+            error
+        };
+
         let header = Header::ReplyError { call: self.call, error };
         let _ = self.peer.answer(lane, &header, &mut |_| Ok(()));
     }
 
+    /// Answers a call whose reply was dropped, once the callee's exit reason is known.
     fn refuse_on_exit(self: &Arc<Self>) {
         if self.deadline - self.arrived == NO_DEADLINE {
             // The caller ignores the second answer, which follows when the actor exits.
@@ -366,6 +406,7 @@ impl RemoteCall {
                 call.refuse(error);
             });
         }
+
         let late = Arc::clone(self);
         let waiting = Arc::clone(self);
         self.callee.core().on_unanswerable(
@@ -379,32 +420,38 @@ impl RemoteCall {
 }
 
 impl RemoteReply {
-    fn fail(self, failed: Failed) {
-        let back = &self.0;
+    pub(super) fn fail(self, failed: Failed) {
+        let call = &self.call;
         let lane = LaneKey::of_sender();
-        *back.state.lock() = ReplyState::Sent;
+        *call.state.lock() = ReplyState::Sent;
+
         if failed.is_misleading() {
-            let header = Header::HandlerError { call: back.call, error: failed.error };
-            let _ = back.peer.answer(lane, &header, &mut |_| Ok(()));
+            // This header tells the caller that a handler has had the call, so that it does not retry.
+            let header = Header::HandlerError { call: call.number(), error: failed.error };
+            let _ = call.peer.answer(lane, &header, &mut |_| Ok(()));
         } else {
-            back.refuse_by(lane, failed.error);
+            call.refuse_by(lane, failed.error);
         }
     }
 
-    fn send(self, encode: PutPayload<'_>) {
-        let back = &self.0;
+    pub(super) fn send(self, encode: PutPayload<'_>) {
+        let call = &self.call;
         let lane = LaneKey::of_sender();
-        *back.state.lock() = ReplyState::Sent;
-        let sent = if back.encoding.get() == Some(&Encoding::Both) {
-            back.peer.reply(lane, back.call, &mut |out| {
+        *call.state.lock() = ReplyState::Sent;
+
+        let sent = if call.encoding.get() == Some(&Encoding::Both) {
+            call.peer.reply(lane, call.number(), &mut |out| {
                 out.end().extend(COPY_WAS_READ);
                 encode(out)
             })
         } else {
-            back.peer.reply(lane, back.call, encode)
+            call.peer.reply(lane, call.number(), encode)
         };
-        if let Some(why) = sent.err().and_then(CastError::unsendable) {
-            back.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));
+
+        if let Err(error) = sent
+            && let Some(why) = error.unsendable()
+        {
+            call.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));
         }
     }
 }
@@ -413,22 +460,22 @@ impl Drop for RemoteReply {
     /// If the reply is dropped unsent because the actor is exiting, the exit reason is not known yet. The caller
     /// therefore receives the reason once the actor has exited.
     fn drop(&mut self) {
-        let before = {
-            let mut state = self.0.state.lock();
-            let before = *state;
-            if before != ReplyState::Sent {
+        let mut state = self.call.state.lock();
+        match *state {
+            // The session reader sees this in `RemoteCall::enqueued`, or refuses the call itself.
+            ReplyState::Arriving => *state = ReplyState::Dropped,
+            ReplyState::Enqueued => {
                 *state = ReplyState::Dropped;
+                drop(state);
+                self.call.refuse_on_exit();
             }
-            before
-        };
-        if before == ReplyState::Enqueued {
-            self.0.refuse_on_exit();
+            ReplyState::Sent | ReplyState::Dropped => {}
         }
     }
 }
 
 impl fmt::Debug for RemoteReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("RemoteReply").field(&self.0.peer).field(&self.0.call).finish()
+        f.debug_tuple("RemoteReply").field(&self.call.peer).field(&self.call.number()).finish()
     }
 }

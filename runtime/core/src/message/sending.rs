@@ -82,8 +82,10 @@ impl<A: Actor> Locality<A> {
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
         consume_budget().await;
         if is_thread_killed() {
+            // An actor with its own thread notices a kill only between polls.
             tokio::task::yield_now().await;
         }
+
         // Nearly all casts find room. The wait is boxed, so that the others neither build nor hold its future.
         let waiting = match self {
             Self::Local(cell) => match cell.try_push(message) {
@@ -102,18 +104,24 @@ impl<A: Actor> Locality<A> {
     }
 }
 
+/// Waits for room in the mailbox of a local actor, and appends a cast.
 #[cold]
 pub(crate) fn cast_wait_local(
     cell: &dyn ActorRecord,
     mut message: Box<dyn AnyMessage>,
 ) -> BoxFuture<'_, Result<(), CastError>> {
     Box::pin(async move {
-        let (called, pid) = (message.called(), cell.core().pid());
-        let shared = || pid.home().local_cell(pid.serial());
-        let receiver = || shared().map_or_else(|| Callee::Remote(pid.clone()), Callee::Local);
+        let called = message.called();
+        let pid = cell.core().pid();
+        let running_cell = || pid.home().local_cell(pid.serial());
+        let receiver = || match running_cell() {
+            Some(cell) => Callee::Local(cell),
+            None => Callee::Remote(pid.clone()),
+        };
+
         let pushing = pin!(cell.push_when_room(&mut *message));
-        let is_pushed = wait_for_room(pushing, called, receiver, shared).await?;
-        is_pushed.then_some(()).ok_or(CastError::NoProc)
+        let is_pushed = wait_for_room(pushing, called, receiver, running_cell).await?;
+        if is_pushed { Ok(()) } else { Err(CastError::NoProc) }
     })
 }
 
@@ -155,25 +163,34 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
         if let Poll::Ready(output) = pin!(&mut room).poll(cx) {
             return Poll::Ready(Ok(output));
         }
+
         if current_actor().is_some()
-            && let Some(own) =
-                full().filter(|cell| cell.activity().is_some_and(|it| it.is_woken_by(cx.waker())))
+            && let Some(cell) = full()
+            && let Some(activity) = cell.activity()
+            && activity.is_woken_by(cx.waker())
         {
-            own.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
+            cell.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
             return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
         }
+
         waiting.on_pending(WakeBy::Waker(cx.waker()), || Some((receiver(), Awaited::Room(method))));
         Poll::Pending
     })
 }
 
+/// Encodes a cast, and queues it for the actor's node.
+///
 /// This is not inlined, so that it is compiled once, and a local waiting cast needs no large stack frame.
 #[inline(never)]
 pub(crate) fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     if any.is_local() {
+        // The pid is of this node, but its actor has exited or is of another type.
         return Err(CastError::NoProc);
     }
-    let (to, method, actor) = (any.serial(), message.identify(any.home())?, message.actor_type());
+
+    let to = any.serial();
+    let method = message.identify(any.home())?;
+    let actor = message.actor_type();
     let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
     let header = |method| Header::Cast { to, method };
     any.home().send_method(options, ReceiverKey::of_actor(to), method, header, &mut |out| {
@@ -184,7 +201,10 @@ pub(crate) fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), 
 
 /// Like [`cast_remote`], but counts a cast that is refused with `Overloaded`.
 pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
-    cast_remote(to, message).map_err(|error| report_if_full(error, to, message.actor_type()))
+    match cast_remote(to, message) {
+        Ok(()) => Ok(()),
+        Err(error) => Err(report_if_full(error, to, message.actor_type())),
+    }
 }
 
 /// The error is passed by value, so that a successful cast copies no result.

@@ -85,9 +85,13 @@ impl<A: Actor> ActorCell<A> {
         self
     }
 
+    /// Appends a cast, and applies the overflow policy if the mailbox is full.
     #[inline]
     pub(crate) fn push(&self, message: A::Message) -> Result<(), CastError> {
-        self.try_push(message).or_else(|message| self.push_slow_path(message))
+        match self.try_push(message) {
+            Ok(()) => Ok(()),
+            Err(message) => self.push_slow_path(message),
+        }
     }
 
     /// Like [`Mailbox::try_push`], but also returns the message if it may need a trace context.
@@ -121,6 +125,7 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
+    /// Discards a message that the mailbox has refused, and returns the error for its sender.
     #[cold]
     pub(crate) fn refused(&self, refused: Refused<A::Message>) -> CastError {
         let (message, error) = match refused {
@@ -135,12 +140,13 @@ impl<A: Actor> ActorCell<A> {
         self: &Arc<Self>,
         message: A::Message,
     ) -> Result<Option<Pushing>, CastError> {
-        let (message, is_full) = match self.offer(message, 0) {
+        let (message, error) = match self.offer(message, 0) {
             Ok(()) => return Ok(None),
-            Err(Refused::Full(message)) => (message, true),
-            Err(Refused::Closed(message)) => (message, false),
+            Err(Refused::Full(message)) => (message, CastError::Overloaded),
+            Err(Refused::Closed(message)) => (message, CastError::NoProc),
         };
-        on_call_refused(Arc::clone(self) as _, &mut Typed::<A>::new(message), is_full).map(Some)
+
+        on_call_refused(Arc::clone(self) as _, &mut Typed::<A>::new(message), error).map(Some)
     }
 
     #[inline]
@@ -155,22 +161,24 @@ fn trace_for(core: &Core) -> Option<TraceContext> {
     if trace::is_wanted() { trace::outgoing_to(core.pid()) } else { None }
 }
 
+/// Fails a call that the mailbox has refused, unless it may wait for room.
 #[cold]
 fn on_call_refused(
     cell: Arc<dyn ActorRecord>,
     call: &mut dyn AnyMessage,
-    is_full: bool,
+    error: CastError,
 ) -> Result<Pushing, CastError> {
-    if !is_full {
+    if error == CastError::NoProc {
         cell.refuse(call, CallError::NoProc);
-        return Err(CastError::NoProc);
+        return Err(error);
     }
     if cell.actor_type().overflow != Overflow::Wait {
-        return Err(cell.discard_refused(call, CastError::Overloaded));
+        return Err(cell.discard_refused(call, error));
     }
 
     let node = cell.core().pid().home().owner().ok_or(CastError::NoProc)?;
-    let (mut call, trace) = (call.boxed(), trace_for(cell.core()));
+    let mut call = call.boxed();
+    let trace = trace_for(cell.core());
     let push = Box::pin(async move {
         let is_pushed = cell.mailbox().push_call_when_room(&mut *call, trace).await;
         if !is_pushed {
@@ -211,6 +219,7 @@ impl dyn ActorRecord {
         self.refuse(message, CallError::Overloaded);
     }
 
+    /// Drops a message that the mailbox has refused, and returns `error`. A full mailbox is reported as a loss.
     pub(crate) fn discard_refused(
         &self,
         message: &mut dyn AnyMessage,
@@ -226,10 +235,13 @@ impl dyn ActorRecord {
     /// Drops a message, and fails it if it is a call. This may run in a sender's task, so a panic in application code must not
     /// propagate.
     pub(crate) fn refuse(&self, message: &mut dyn AnyMessage, error: CallError) {
-        if (error != CallError::NoProc || !self.give_back(message))
-            && let Err(reason) = catch_panic(|| message.refuse(error))
-        {
-            let (pid, kind) = (self.core().pid(), self.core().type_name());
+        if error == CallError::NoProc && self.give_back(message) {
+            return;
+        }
+
+        if let Err(reason) = catch_panic(|| message.refuse(error)) {
+            let pid = self.core().pid();
+            let kind = self.core().type_name();
             tracing::warn!(target: "starlings_runtime::life::cell", node = %pid.node(), %pid, kind, %reason,
                 "the `Drop` of a discarded message panicked");
         }
@@ -237,8 +249,11 @@ impl dyn ActorRecord {
 
     /// Returns a call to the local `Ref` that has sent it, if one has.
     fn give_back(&self, message: &mut dyn AnyMessage) -> bool {
-        let give_back = message.reply().and_then(|it| it.take_return(self.core().pid().serial()));
-        give_back.map(|give_back| give_back(message.boxed())).is_some()
+        let Some(reply) = message.reply() else { return false };
+        let Some(give_back) = reply.take_return(self.core().pid().serial()) else { return false };
+
+        give_back(message.boxed());
+        true
     }
 
     /// Drops items. The calls among them fail with `NoProc`, so that their callers can retry with a successor.
@@ -258,29 +273,34 @@ impl dyn ActorRecord {
             backlog::hand_off_unhandled(self, &handoff, part, items);
             return 0;
         }
+
         let mut returned = 0;
         for mut item in std::iter::from_fn(items) {
-            if let Some(message) = item.message_mut()
-                && self.mailbox().note_left(message.is_call())
-            {
-                returned += u64::from(self.give_back(&mut **message));
+            if let Some(message) = item.message_mut() {
+                let follows_only_calls = self.mailbox().note_left(message.is_call());
+                if follows_only_calls && self.give_back(&mut **message) {
+                    returned += 1;
+                }
             }
             discard(item);
         }
         returned
     }
 
+    /// See [`AnyCell::close_mailbox`].
     fn close(&self) -> u64 {
         let mut returned = 0;
         let unhandled = self.close_with(&mut |items| returned = self.leave(Part::Queued, items));
         unhandled.saturating_sub(returned)
     }
 
+    /// See [`AnyCell::reject_queued`].
     fn close_and_reject(&self) {
-        match self.core().handoff() {
-            Some(_) => self.close(),
-            None => self.close_with(&mut |items| self.reject(items)),
-        };
+        if self.core().handoff().is_some() {
+            self.close();
+        } else {
+            self.close_with(&mut |items| self.reject(items));
+        }
     }
 
     fn push_if_room(&self, info: Info) -> bool {
@@ -302,7 +322,8 @@ impl dyn ActorRecord {
     }
 
     fn ask_to_drain(&self, reason: ExitReason) {
-        let (core, mailbox) = (self.core(), self.mailbox());
+        let core = self.core();
+        let mailbox = self.mailbox();
         if reason == SKIP_PENDING_REPLIES {
             return mailbox.drain(ExitReason::Shutdown);
         }

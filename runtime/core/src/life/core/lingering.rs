@@ -19,10 +19,13 @@ impl Core {
 
     /// Changes the record of the actor's children. Returns `None` if the actor takes no more children.
     pub(crate) fn with_children<T>(&self, change: impl FnOnce(&mut Children) -> T) -> Option<T> {
-        self.with_bonds(|bonds| {
-            (!bonds.family.is_closed).then(|| change(&mut bonds.family.children))
-        })
-        .ok()?
+        let changed = self.with_bonds(|bonds| {
+            if bonds.family.is_closed {
+                return None;
+            }
+            Some(change(&mut bonds.family.children))
+        });
+        changed.ok()?
     }
 
     /// Called when the actor's own code has ended. Returns whether its exit must wait for tasks or children. If so, `reason`
@@ -30,14 +33,15 @@ impl Core {
     pub(crate) fn must_delay_exit(&self, reason: &ExitReason) -> bool {
         let lifecycle = &mut *self.lifecycle.lock();
         let family = lifecycle.bonds.as_mut().map(|bonds| &mut bonds.family);
-        if lifecycle.extras.stopping_tasks.is_none()
-            && family.as_ref().is_none_or(|family| family.children.is_empty())
-        {
+        let has_children = family.as_ref().is_some_and(|family| !family.children.is_empty());
+        let has_tasks = lifecycle.extras.stopping_tasks.is_some();
+        if !has_tasks && !has_children {
             if let Some(family) = family {
                 family.is_closed = true;
             }
             return false;
         }
+
         if matches!(lifecycle.exit_state, ExitState::Running) {
             lifecycle.exit_state = ExitState::Decided(reason.clone().into());
         }
@@ -50,7 +54,11 @@ impl Core {
         let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
         let family = &mut lifecycle.bonds.as_mut()?.family;
         family.is_closed = true;
-        let children = Some(std::mem::take(&mut family.children)).filter(|it| !it.is_empty())?;
+        let children = std::mem::take(&mut family.children);
+        if children.is_empty() {
+            return None;
+        }
+
         let reason = reason.to_reason().bounded();
         lifecycle.exit_state =
             ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
@@ -69,15 +77,19 @@ impl Core {
     /// done so before.
     pub(crate) fn release_callers(&self) -> bool {
         let mut lifecycle = self.lifecycle.lock();
-        let ExitState::Lingering { reason, has_released_callers: is_done @ false } =
-            &mut lifecycle.exit_state
+        let ExitState::Lingering { reason, has_released_callers } = &mut lifecycle.exit_state
         else {
             return false;
         };
-        *is_done = true;
+        if *has_released_callers {
+            return false;
+        }
+
+        *has_released_callers = true;
         let reason = reason.to_reason();
         let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
         drop(lifecycle);
+
         for waiter in waiters {
             (waiter.notify)(&reason);
         }

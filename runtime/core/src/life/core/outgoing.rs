@@ -18,8 +18,11 @@ use crate::remote::carrier::LaneKey;
 pub(super) struct Outgoing {
     /// The signals that wait to be sent, oldest first.
     queue: VecDeque<QueuedSignal>,
+    /// Whether a thread is sending a signal that it has taken from the queue.
     sending: bool,
+    /// How many signals have been queued.
     queued: u64,
+    /// How many of those have been sent.
     sent: u64,
 }
 
@@ -39,16 +42,17 @@ impl Core {
         node: &Node,
         change: impl FnOnce(&mut Bonds) -> (T, Option<(AnyPid, Signal)>),
     ) -> Result<T, ExitReason> {
-        let (outcome, sends) = {
-            let mut lifecycle = self.lifecycle.lock();
-            if let Some(reason) = lifecycle.ended() {
-                return Err(reason.clone());
-            }
-            let (outcome, signal) = change(lifecycle.bonds.get_or_insert_default());
-            lifecycle.queue(signal);
-            (outcome, lifecycle.outgoing.is_some())
-        };
-        if sends {
+        let mut lifecycle = self.lifecycle.lock();
+        if let Some(reason) = lifecycle.ended() {
+            return Err(reason.clone());
+        }
+
+        let (outcome, signal) = change(lifecycle.bonds.get_or_insert_default());
+        lifecycle.queue(signal);
+        let has_outgoing = lifecycle.outgoing.is_some();
+        drop(lifecycle);
+
+        if has_outgoing {
             self.send_outgoing(node);
         }
         Ok(outcome)
@@ -65,38 +69,44 @@ impl Core {
     /// Waits until another thread has sent the signals that are queued so far. The caller must not be sending itself.
     /// The wait ends because sending threads never wait for anything.
     pub(crate) fn await_outgoing(&self) {
-        let queued = |lifecycle: &Lifecycle| {
-            lifecycle.outgoing.as_ref().map_or(0, |outgoing| outgoing.queued)
+        let queued = match &*self.lifecycle.lock().outgoing {
+            Some(outgoing) => outgoing.queued,
+            None => return,
         };
-        let until = queued(&self.lifecycle.lock());
-        let is_sent = |lifecycle: &Lifecycle| {
-            lifecycle.outgoing.as_ref().is_none_or(|outgoing| outgoing.sent >= until)
-        };
-        while !is_sent(&self.lifecycle.lock()) {
+
+        while !self.has_sent(queued) {
             std::thread::yield_now();
         }
     }
 
+    fn has_sent(&self, count: u64) -> bool {
+        let lifecycle = self.lifecycle.lock();
+        lifecycle.outgoing.as_ref().is_none_or(|outgoing| outgoing.sent >= count)
+    }
+
+    /// Takes the next signal to send. Returns `None` if there is none, or if another thread is sending.
+    fn take_outgoing(&self) -> Option<QueuedSignal> {
+        let mut lifecycle = self.lifecycle.lock();
+        let outgoing = lifecycle.outgoing.as_mut()?;
+        if outgoing.sending {
+            return None;
+        }
+
+        let Some(next) = outgoing.queue.pop_front() else {
+            *lifecycle.outgoing = None;
+            return None;
+        };
+        outgoing.sending = true;
+        Some(next)
+    }
+
     fn send_outgoing(&self, node: &Node) {
-        loop {
-            let QueuedSignal { to, signal, epoch } = {
-                let mut lifecycle = self.lifecycle.lock();
-                let Some(outgoing) =
-                    lifecycle.outgoing.as_mut().filter(|outgoing| !outgoing.sending)
-                else {
-                    return;
-                };
-                let Some(next) = outgoing.queue.pop_front() else {
-                    *lifecycle.outgoing = None;
-                    return;
-                };
-                outgoing.sending = true;
-                next
-            };
+        while let Some(QueuedSignal { to, signal, epoch }) = self.take_outgoing() {
             if matches!(signal, Signal::Link { .. }) {
                 node.bond(&self.pid, &to);
             }
             self.send_bond(node, self.lane(), &to, signal, epoch);
+
             if let Some(outgoing) = self.lifecycle.lock().outgoing.as_mut() {
                 outgoing.sending = false;
                 outgoing.sent += 1;
@@ -117,6 +127,7 @@ impl Core {
             bonds.monitor(monitor, target.clone());
             bonds.on_signal_queued(target, &signal);
         });
+
         node.bond(&self.pid, target);
         self.send_bond(node, lane, target, signal, target.home().epoch());
         monitor
@@ -127,8 +138,13 @@ impl Core {
         // This half comes first, because the `Down` may arrive as soon as the other half exists.
         let _ = self.with_bonds(|bonds| bonds.monitor(monitor, target.clone()));
 
-        let watch = |bonds: &mut Bonds| bonds.add_watcher(self.pid.clone(), monitor);
-        if node.cell(target.serial()).is_none_or(|cell| cell.core().with_bonds(watch).is_err()) {
+        let is_watched = match node.cell(target.serial()) {
+            Some(cell) => {
+                cell.core().with_bonds(|bonds| bonds.add_watcher(self.pid.clone(), monitor)).is_ok()
+            }
+            None => false,
+        };
+        if !is_watched {
             // The target has exited. The signal is answered with `NoProc` once the target is torn down.
             node.signal_by(lane, target, Signal::Monitor { watcher: self.pid.clone(), monitor });
         }
@@ -141,8 +157,11 @@ impl Core {
             node.signal_by(lane, to, signal);
             return;
         }
+
         let sent = to.home().signal(lane, to.serial(), signal.clone());
-        let unlink = sent.as_ref().is_ok_and(|epoch| *epoch > queued_in).then(|| node.next_ref());
+        let has_epoch_changed = sent.as_ref().is_ok_and(|epoch| *epoch > queued_in);
+        let unlink = if has_epoch_changed { Some(node.next_ref()) } else { None };
+
         let effect = self.lifecycle.lock().on_signal_sent(to, &signal, sent, unlink);
         match effect {
             Ok(Effect::Answer(to, signal)) => {
@@ -179,16 +198,16 @@ impl Lifecycle {
         if let Some(reason) = self.ended() {
             return Err(reason.clone());
         }
+
         let mut waiting = self.outgoing.iter().flat_map(|outgoing| &outgoing.queue);
-        let is_last = !waiting.any(|later| later.to == *to && later.signal.replaces(signal));
-        Ok(match &mut *self.bonds {
-            Some(bonds) if is_last => {
-                // Read the current epoch while holding the lifecycle lock. A thread that reports a later session loss
-                // needs the same lock, so it sees the epoch that is recorded here.
-                bonds.on_signal_sent(to, signal, sent, to.home().epoch(), unlink)
-            }
-            Some(_) | None => Effect::Nothing,
-        })
+        if waiting.any(|later| later.to == *to && later.signal.replaces(signal)) {
+            return Ok(Effect::Nothing);
+        }
+        let Some(bonds) = &mut *self.bonds else { return Ok(Effect::Nothing) };
+
+        // Read the current epoch while holding the lifecycle lock. A thread that reports a later session loss needs the
+        // same lock, so it sees the epoch that is recorded here.
+        Ok(bonds.on_signal_sent(to, signal, sent, to.home().epoch(), unlink))
     }
 
     fn queue(&mut self, signals: impl IntoIterator<Item = (AnyPid, Signal)>) {
@@ -196,6 +215,7 @@ impl Lifecycle {
             if let Some(bonds) = &mut *self.bonds {
                 bonds.on_signal_queued(&to, &signal);
             }
+
             let epoch = to.home().epoch();
             let outgoing = self.outgoing.get_or_insert_default();
             outgoing.queued += 1;

@@ -19,7 +19,8 @@ impl Core {
 
     /// Records that the start has succeeded.
     pub(crate) fn note_started(&self) {
-        if self.start.0.fetch_or(HAS_SUCCEEDED, Ordering::AcqRel) & IS_AWAITED != 0 {
+        let before = self.start.0.fetch_or(HAS_SUCCEEDED, Ordering::AcqRel);
+        if before & IS_AWAITED != 0 {
             let waiters = self.lifecycle.lock().take_waiters(NotifyAt::Started);
             for waiter in waiters {
                 (waiter.notify)(&ExitReason::Normal);
@@ -35,7 +36,8 @@ impl Core {
 
         // The waiter is added first, so either the actor finds it, or this task sees the start.
         let ended = self.when(NotifyAt::Started);
-        if self.start.0.fetch_or(IS_AWAITED, Ordering::AcqRel) & HAS_SUCCEEDED == 0 {
+        let before = self.start.0.fetch_or(IS_AWAITED, Ordering::AcqRel);
+        if before & HAS_SUCCEEDED == 0 {
             let _ = ended.await;
         }
         self.has_started()

@@ -27,28 +27,36 @@ impl<A: Actor> Spawn<A> {
     /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
     pub fn start(self) -> Pid<A> {
         let Self { node, on, args, parent, mut options, .. } = self;
-        let refusal =
-            if let Some(Err(error)) = options.if_set().map(|it| it.settle_parent(&node, parent)) {
-                options.parent = None;
-                Some(error)
-            } else if let Some(peer) = on.filter(|peer| peer != node.name()) {
-                let why = format!("a spawn on another node, here {peer}, must be awaited");
-                Some(SpawnError::BadArguments(why))
-            } else {
-                (node.is_closing() && !node.starts_while_closing(&options))
-                    .then_some(SpawnError::ShuttingDown)
-            };
+        let refusal = if let Some(options) = options.if_set()
+            && let Err(error) = options.settle_parent(&node, parent)
+        {
+            options.parent = None;
+            Some(error)
+        } else if let Some(peer) = on
+            && peer != *node.name()
+        {
+            let why = format!("a spawn on another node, here {peer}, must be awaited");
+            Some(SpawnError::BadArguments(why))
+        } else if node.is_closing() && !node.starts_while_closing(&options) {
+            Some(SpawnError::ShuttingDown)
+        } else {
+            None
+        };
+
+        // Even a refused spawn gets a pid and its bonds, because its exit is what reports the refusal.
         let cell = node.add_endpoint(|pid| ActorCell::<A>::new(&node, pid, &options));
         let pid = Pid::local(Arc::clone(&cell));
         bind(&node, cell.core(), &options);
         if let Some(options) = options.if_set() {
             options.monitor = None;
         }
+
         let reply = SpawnReply { options, answer: Answer::Nobody };
         if let Some(error) = refusal {
             discard(args);
             node.counters().note_spawned();
-            ExitReporter::new(node, cell, reply).fail((error, ExitReason::Killed));
+            let failed = FailedStart { error, reason: ExitReason::Killed };
+            ExitReporter::new(node, cell, reply).fail(failed);
         } else {
             node.start_in(cell, args, reply);
         }
@@ -59,8 +67,10 @@ impl<A: Actor> Spawn<A> {
 impl SpawnReply {
     /// If nobody receives the error of a failed start, returns an exit reason that describes the error.
     pub(crate) fn exit_reason(&self, error: &SpawnError) -> Option<ExitReason> {
-        let is_needed = matches!(self.answer, Answer::Nobody);
-        (is_needed && !matches!(error, SpawnError::InitFailed(_))).then(|| ExitReason::error(error))
+        if !matches!(self.answer, Answer::Nobody) || matches!(error, SpawnError::InitFailed(_)) {
+            return None;
+        }
+        Some(ExitReason::error(error))
     }
 }
 

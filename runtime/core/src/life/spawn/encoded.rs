@@ -48,11 +48,13 @@ impl EncodedArgs {
 
     /// Refuses the arguments if the peer has announced a different schema check for them.
     pub(crate) fn check_with(&self, peer: &Peer) -> Result<(), SpawnError> {
-        let agrees = peer.session().is_none_or(|it| it.schemas.agrees(self.key, self.check));
-        agrees.then_some(()).ok_or_else(|| {
-            let node = &peer.instance().node;
-            SpawnError::BadArguments(format!("`init` takes different argument types on {node}"))
-        })
+        let Some(session) = peer.session() else { return Ok(()) };
+        if session.schemas.agrees(self.key, self.check) {
+            return Ok(());
+        }
+
+        let node = &peer.instance().node;
+        Err(SpawnError::BadArguments(format!("`init` takes different argument types on {node}")))
     }
 }
 
@@ -64,13 +66,12 @@ async fn spawn_encoded(
     options: LazyBox<Options>,
     guard: &mut Option<SlotGuard>,
 ) -> Result<AnyPid, SpawnError> {
-    let stays = || {
-        SpawnError::BadArguments(
-            "a child with a strong name must run on the node of its supervisor".to_owned(),
-        )
+    let Some((name, group)) = options.names.encode() else {
+        let why = "a child with a strong name must run on the node of its supervisor";
+        return Err(SpawnError::BadArguments(why.to_owned()));
     };
-    let (name, group) = options.names.encode().ok_or_else(stays)?;
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
+
     let call = node.next_call();
     let request = SpawnRequest {
         call,
@@ -83,10 +84,14 @@ async fn spawn_encoded(
         group,
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };
-    let parent = options.parent.as_ref().filter(|_| options.link);
-    if parent.is_some_and(|parent| !node.adopt_on(parent, &peer)) && options.supervised {
-        return Err(SpawnError::ShuttingDown);
+
+    if let Some(parent) = options.linked_parent() {
+        let is_adopted = node.adopt_on(parent, &peer);
+        if !is_adopted && options.supervised {
+            return Err(SpawnError::ShuttingDown);
+        }
     }
+
     let header = match options.shutdown {
         Some(shutdown) => Header::SpawnChild(Box::new(request), shutdown),
         None => Header::Spawn(Box::new(request)),
@@ -109,20 +114,21 @@ pub(crate) fn start_encoded(
     spawn_reply: SpawnReply,
 ) {
     let node = source.node;
-    let fits = |init: MethodId| init.key == args.key && init.check.agrees_with(args.check);
-    match node.spawnable(type_name) {
-        Some(spawnable) if fits(spawnable.init()) => {
-            spawnable.start(source, args.payload, spawn_reply);
-        }
-        Some(_) => spawn_reply.fail(SpawnError::BadArguments(
-            "`init` takes different argument types on the receiving node".to_owned(),
-        )),
-        None => spawn_reply.fail(SpawnError::NotSpawnable {
+    let Some(spawnable) = node.spawnable(type_name) else {
+        return spawn_reply.fail(SpawnError::NotSpawnable {
             node: node.name().clone(),
             name: type_name.to_owned(),
             known: node.types().all_names(),
-        }),
+        });
+    };
+
+    let init = spawnable.init();
+    if init.key != args.key || !init.check.agrees_with(args.check) {
+        let why = "`init` takes different argument types on the receiving node";
+        return spawn_reply.fail(SpawnError::BadArguments(why.to_owned()));
     }
+
+    spawnable.start(source, args.payload, spawn_reply);
 }
 
 /// Spawns an actor on any node. If that is this node, `from` is treated as the sender of the arguments.
@@ -145,10 +151,13 @@ pub(crate) async fn spawn_encoded_on(
     };
 
     let answer = node.timeout(within, spawned).await;
-    answer.unwrap_or_else(|| {
-        let is_unsent = guard.is_some_and(SlotGuard::expire);
-        Err(if is_unsent { SpawnError::Overloaded } else { SpawnError::Timeout })
-    })
+    if let Some(answer) = answer {
+        return answer;
+    }
+
+    let Some(guard) = guard else { return Err(SpawnError::Timeout) };
+    let is_unsent = guard.expire();
+    Err(if is_unsent { SpawnError::Overloaded } else { SpawnError::Timeout })
 }
 
 /// Receives the answer to a remote spawn. The bonds are installed here, on the session reader's thread, before any
@@ -183,9 +192,12 @@ impl ReplySlot for SpawnSlot {
         outcome: Result<u64, SpawnError>,
     ) -> Option<Waker> {
         let Self { peer, options, answer } = *self;
-        let born = outcome
-            .map(|serial| bind_and_deliver_child(source.node, options, AnyPid::new(peer, serial)));
-        let Some(born) = born.transpose() else {
+        let child = match outcome {
+            Ok(serial) => AnyPid::new(peer, serial),
+            Err(error) => return answer.put(Err(error)),
+        };
+
+        let Some(pending_child) = bind_and_deliver_child(source.node, options, child) else {
             // The parent has already received its child as an event, and never sees this error.
             if let Some(waker) = answer.put(Err(SpawnError::ShuttingDown)) {
                 wake(waker);
@@ -193,6 +205,6 @@ impl ReplySlot for SpawnSlot {
             return None;
         };
         // If the spawner has given up, the child is dropped with `answer`, and killed.
-        answer.put(born)
+        answer.put(Ok(pending_child))
     }
 }

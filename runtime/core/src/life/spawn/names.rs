@@ -34,6 +34,16 @@ const SEVERAL: &str = "\u{1}several:";
 type Several = (Vec<String>, Vec<GroupName>);
 
 impl ClusterName {
+    /// Returns `None` if the name has none of the [`PREFIXES`], which makes it a local name.
+    fn decode(sent: &str) -> Option<Self> {
+        for (prefix, on_conflict) in PREFIXES {
+            if let Some(name) = sent.strip_prefix(prefix) {
+                return Some(Self::Registered(name.to_owned(), on_conflict));
+            }
+        }
+        None
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         let (Self::Registered(name, _) | Self::Strong(name)) = self;
         name
@@ -58,30 +68,31 @@ impl SpawnNames {
         let mut names = Vec::from_iter(self.local.clone());
         match &self.cluster {
             Some(ClusterName::Registered(name, on_conflict)) => {
-                let (prefix, _) = PREFIXES.iter().find(|(_, it)| it == on_conflict)?;
+                let (prefix, _) = PREFIXES.iter().find(|(_, policy)| policy == on_conflict)?;
                 names.push(format!("{prefix}{name}"));
             }
             Some(ClusterName::Strong(_)) => return None,
             None => {}
         }
+
         if self.is_plain() {
             return Some((names.pop(), self.groups.first().cloned()));
         }
+
         let mut bytes = SEVERAL.as_bytes().to_vec();
         wire::append(&(names, &self.groups), &mut bytes).ok()?;
         Some((Some(bytes.into_iter().map(char::from).collect()), None))
     }
 
     pub(crate) fn decode((name, group): SentNames) -> Self {
-        let several = name.as_deref().and_then(decode_several);
-        let (names, groups) =
-            several.unwrap_or_else(|| (Vec::from_iter(name), Vec::from_iter(group)));
+        let (names, groups) = match name.as_deref().and_then(decode_several) {
+            Some(several) => several,
+            None => (Vec::from_iter(name), Vec::from_iter(group)),
+        };
+
         let mut this = Self { groups, ..Self::default() };
         for name in names {
-            let in_cluster = |(prefix, on_conflict): (&str, _)| {
-                Some(ClusterName::Registered(name.strip_prefix(prefix)?.to_owned(), on_conflict))
-            };
-            match PREFIXES.into_iter().find_map(in_cluster) {
+            match ClusterName::decode(&name) {
                 Some(name) => this.cluster = Some(name),
                 None => this.local = Some(name),
             }
@@ -91,7 +102,7 @@ impl SpawnNames {
 }
 
 fn decode_several(name: &str) -> Option<Several> {
-    let bytes = name.strip_prefix(SEVERAL)?.chars().map(|it| u8::try_from(it).ok());
+    let bytes = name.strip_prefix(SEVERAL)?.chars().map(|character| u8::try_from(character).ok());
     wire::decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
 }
 

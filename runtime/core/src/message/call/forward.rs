@@ -53,7 +53,10 @@ impl<R: Send + 'static> Reply<R> {
 
 impl<A: Actor, R: Send + 'static> Forwardable<A, R> for Call<A, R> {
     fn forward_for(mut self, mut reply: Reply<R>) {
-        self.timeout = self.timeout.or_else(|| reply.time_left());
+        if self.timeout.is_none() {
+            self.timeout = reply.time_left();
+        }
+
         let caller = self.caller.clone();
         let node = self.pid.any().home().owner();
         let mut pending = self.send();
@@ -62,6 +65,7 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for Call<A, R> {
             let error = pending.failed().unwrap_or(CallError::NoProc);
             return reply.answer(Err(Failed::by_handler(error)));
         };
+
         node.run(async move {
             let answer = {
                 let mut cancelled = pin!(reply.cancelled());
@@ -71,9 +75,12 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for Call<A, R> {
                 })
                 .await
             };
+
             if let Some(answer) = answer {
                 return reply.answer(answer.map_err(Failed::by_handler));
             }
+
+            // The original caller has given up. The second call is still handled, but its handler can see that.
             if let Some(caller) = caller {
                 caller.cancel();
             }

@@ -64,14 +64,22 @@ impl<R> PendingCall<R> {
             Poll::Ready(answer) => return Poll::Ready(answer),
             Poll::Pending => {}
         }
-        if let (Pending::Unanswered { callee, .. }, DropWatch::Unsent) = (&self.state, &*watch) {
+
+        if let Pending::Unanswered { callee, .. } = &self.state
+            && matches!(watch, DropWatch::Unsent)
+        {
             let (sender, receiver) = oneshot::channel();
             ReplyDropped::send(&**callee, move |error| drop(sender.send(error)));
             *watch = DropWatch::Sent(receiver);
         }
+
         let DropWatch::Sent(receiver) = watch else { return Poll::Pending };
         let error = ready!(Pin::new(receiver).poll(task));
         *watch = DropWatch::ActorExits;
-        error.map_or(Poll::Pending, |error| self.fail(error.into()))
+        match error {
+            Ok(error) => self.fail(error.into()),
+            // The event was dropped, so the actor is exiting, and its exit will fail the call.
+            Err(_) => Poll::Pending,
+        }
     }
 }

@@ -36,6 +36,8 @@ impl Pushing {
             *push = None;
             Poll::Ready(is_pushed)
         };
+
+        // The first poll takes the call's place in the wait list, before the caller can send anything else.
         if let Poll::Ready(is_pushed) = poll_push(&mut Context::from_waker(Waker::noop())) {
             let _ = outcome.send(is_pushed);
             return pushing;

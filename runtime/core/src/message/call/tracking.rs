@@ -210,6 +210,7 @@ impl Tracking {
         if self.recorded != Recorded::WaitOnly {
             extras = self.method().due(activity.methods()).map(Extras::sampled);
         }
+
         let caller = current_actor();
         if caller.is_some() && call.may_answer_later {
             let fill = mailbox.fill();
@@ -220,6 +221,7 @@ impl Tracking {
                 SelfCall { taken: mailbox.handled(), can_be_skipped: call.can_be_skipped };
             extras = Some(Extras::of_self_call(extras, self_call));
         }
+
         Self { extras, ..self }
     }
 
@@ -282,6 +284,7 @@ impl Tracking {
         {
             return None;
         }
+
         let position = extras.and_then(|extras| extras.position);
         Note::new(callee.core().pid(), Awaited::Call { method: self.method(), position })
     }
@@ -310,6 +313,7 @@ impl Tracking {
         if self.recorded == Recorded::Nothing {
             return None;
         }
+
         let method = self.method();
         let Extras { waiting, position, .. } = &mut **self.extras.get_or_insert_default();
         waiting.on_pending(WakeBy::Deadline(deadline.key()), || {
@@ -360,6 +364,7 @@ impl Tracking {
         if !callee.activity()?.is_woken_by(waker) || callee.fill().handled != taken {
             return None;
         }
+
         let error = CallError::BadMessage(CALLS_ITSELF.to_owned());
         self.on_failure(Some(callee.core().pid()), Failure::of(&error));
         // Unlike `BadMessage`, `Timeout` says that the call may still be handled.

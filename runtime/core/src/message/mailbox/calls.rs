@@ -31,7 +31,7 @@ impl AnyMailbox {
     ) -> bool {
         let method = call.guarded();
         let place = self.take_place(method);
-        self.append_in_turn(method, Some(place.number), &mut |queue| call.append_to(queue, trace))
+        self.append_when_room(method, Some(place.number), &mut |queue| call.append_to(queue, trace))
             .await
     }
 

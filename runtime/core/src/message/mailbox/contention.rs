@@ -40,7 +40,9 @@ impl Backoff {
     }
 
     fn pause(&self) {
-        (0..self.pauses()).for_each(|_| spin_loop());
+        for _ in 0..self.pauses() {
+            spin_loop();
+        }
     }
 
     fn note_locked(&self, state: &mut State) {
@@ -72,6 +74,7 @@ impl<M: Send + 'static> Mailbox<M> {
                 break locked;
             }
         };
+
         backoff.note_locked(&mut locked.state);
         locked
     }

@@ -26,13 +26,14 @@ impl State {
     }
 
     pub(super) fn is_full(&self, method: Option<usize>) -> bool {
-        let full = self.pressure.guards.as_ref().map(|guards| &guards.full);
-        method.zip(full).is_some_and(|(method, full)| full.contains(&method))
+        let Some(method) = method else { return false };
+        self.pressure.guards.as_ref().is_some_and(|guards| guards.full.contains(&method))
     }
 
     /// Adds a method to `found` if it is full. `found` is sorted in descending order.
     pub(super) fn note_if_full(&self, method: Option<usize>, found: &mut Vec<usize>) {
-        if let Some(method) = method.filter(|_| self.is_full(method))
+        if self.is_full(method)
+            && let Some(method) = method
             && let Err(at) = found.binary_search_by(|other| method.cmp(other))
         {
             found.insert(at, method);
@@ -57,30 +58,24 @@ impl AnyMailbox {
     #[cold]
     pub(crate) fn open_methods(&self) {
         let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        let wakeups = state.pressure.guards.as_mut().map(|guards| {
-            guards.full.clear();
-            guards.waiting.take_all()
-        });
+        let Some(guards) = &mut locked.state.pressure.guards else { return };
+        guards.full.clear();
+        let wakeups = guards.waiting.take_all();
         drop(locked);
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
-        }
+
+        wakeups.wake(self);
     }
 
     /// Accepts messages for one method again, after its last postponed message was taken.
     #[cold]
     pub(crate) fn open_method(&self, method: usize) {
         let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        let wakeups = state.pressure.guards.as_mut().map(|guards| {
-            guards.full.retain(|full| *full != method);
-            guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method))
-        });
+        let Some(guards) = &mut locked.state.pressure.guards else { return };
+        guards.full.retain(|full| *full != method);
+        let wakeups = guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method));
         drop(locked);
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
-        }
+
+        wakeups.wake(self);
     }
 
     /// Waits until the method accepts messages again, or until the mailbox stops accepting messages altogether.
@@ -92,6 +87,7 @@ impl AnyMailbox {
             if waiter.may_claim_room(state) && (state.is_shut || !state.is_full(method)) {
                 return Poll::Ready(());
             }
+
             let earlier = waiter.wait(state, cx.waker());
             drop(locked);
             drop(earlier);

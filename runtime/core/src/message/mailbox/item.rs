@@ -36,14 +36,20 @@ pub enum Overflow {
 pub(crate) enum Item<M> {
     Message(M),
     /// A message with a trace. It is boxed because few messages have one.
-    Traced(Box<(TraceContext, M)>),
+    Traced(Box<Traced<M>>),
     Info(Info),
+}
+
+#[derive(Debug)]
+pub(crate) struct Traced<M> {
+    pub(crate) trace: TraceContext,
+    pub(crate) message: M,
 }
 
 impl<M> Item<M> {
     pub(crate) fn new(message: M, trace: Option<TraceContext>) -> Self {
         match trace {
-            Some(trace) => Self::Traced(Box::new((trace, message))),
+            Some(trace) => Self::Traced(Box::new(Traced { trace, message })),
             None => Self::Message(message),
         }
     }
@@ -52,7 +58,7 @@ impl<M> Item<M> {
     pub(crate) fn into_message(self) -> Option<M> {
         match self {
             Self::Message(message) => Some(message),
-            Self::Traced(traced) => Some(traced.1),
+            Self::Traced(traced) => Some(traced.message),
             Self::Info(_) => None,
         }
     }
@@ -60,7 +66,7 @@ impl<M> Item<M> {
     pub(crate) fn message(&self) -> Option<&M> {
         match self {
             Self::Message(message) => Some(message),
-            Self::Traced(traced) => Some(&traced.1),
+            Self::Traced(traced) => Some(&traced.message),
             Self::Info(_) => None,
         }
     }
@@ -68,7 +74,7 @@ impl<M> Item<M> {
     pub(crate) fn message_mut(&mut self) -> Option<&mut M> {
         match self {
             Self::Message(message) => Some(message),
-            Self::Traced(traced) => Some(&mut traced.1),
+            Self::Traced(traced) => Some(&mut traced.message),
             Self::Info(_) => None,
         }
     }
@@ -135,6 +141,7 @@ impl<M> Queue<Item<M>> {
                 None => break None,
             }
         };
+
         while let Some(info) = events.pop() {
             self.push_front(Item::Info(info));
         }

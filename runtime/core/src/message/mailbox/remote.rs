@@ -33,12 +33,14 @@ impl Arrival<'_> {
         let Cause::Method(method) = cause else { return self.key };
 
         // The sender knows the method by another key if only one of the two builds has `evolve`.
-        let is_for_method = |cast: &&Cast<'_>| {
-            self.actor
-                .resolve(**cast)
-                .is_some_and(|found| found.first + found.resolved.index == method)
-        };
-        self.casts.iter().find(is_for_method).map_or(self.key, |cast| self.key.of_method(cast.key))
+        for cast in self.casts {
+            if let Some(found) = self.actor.resolve(*cast)
+                && found.first + found.resolved.index == method
+            {
+                return self.key.of_method(cast.key);
+            }
+        }
+        self.key
     }
 }
 
@@ -100,9 +102,11 @@ impl AnyMailbox {
         let bytes = arrival.bytes as u64;
         let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(state);
         let taken = arrival.bytes + count * usize::from(self.slot_bytes);
+
         state.note_pushed(count);
         state.tell_watches(Incoming::Remote);
         state.pressure.queue_bytes += bytes;
+
         let mut verdict = Verdict::Go;
         if !has_room {
             let waiting = &mut state.pressure.waiting;
@@ -112,6 +116,7 @@ impl AnyMailbox {
             verdict = waiting.note_full(arrival, Cause::Mailbox, count as u64, taken);
             self.update_attention(state);
         }
+
         // Only one full method is reported at a time. The others are reported when more messages arrive for them.
         while verdict == Verdict::Go
             && let Some(method) = full.pop()
@@ -141,14 +146,18 @@ impl AnyMailbox {
 
     fn is_paused(&self, peer: &Arc<Peer>, key: ReceiverKey) -> bool {
         let state = &self.locked.lock().state;
-        let guards = state.pressure.guards.as_ref().map(|guards| &guards.waiting);
-        let mut paused =
-            std::iter::once(&state.pressure.waiting).chain(guards).flat_map(|list| &list.paused);
-        paused.any(|paused| paused.is(peer, key))
+        if state.pressure.waiting.has_paused(peer, key) {
+            return true;
+        }
+        state.pressure.guards.as_ref().is_some_and(|guards| guards.waiting.has_paused(peer, key))
     }
 }
 
 impl WaitList {
+    fn has_paused(&self, peer: &Arc<Peer>, key: ReceiverKey) -> bool {
+        self.paused.iter().any(|paused| paused.is(peer, key))
+    }
+
     /// Records that there was no room for `excess` messages that take `taken` bytes, and decides what to do about their session.
     fn note_full(
         &mut self,
@@ -166,6 +175,7 @@ impl WaitList {
                 paused.bytes = paused.bytes.saturating_add(taken);
                 if paused.bytes > AFTER_PAUSE_BYTES_MAX { Verdict::Flooding } else { Verdict::Go }
             }
+            // The peer has a new session, which has not been told to pause.
             Some(earlier) => {
                 earlier.session = session;
                 earlier.bytes = 0;

@@ -17,7 +17,7 @@ pub(super) struct Locked<Q: ?Sized> {
 }
 
 /// Everything but the queue. The fields that every push touches are grouped at the front. When senders on several threads
-/// take turns with the lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
+/// share the lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
 #[repr(C)]
 pub(super) struct State {
     /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
@@ -167,7 +167,11 @@ impl State {
     #[inline]
     pub(super) fn take_waiting(&mut self) -> Option<Wakeups> {
         let Pressure { waiting, guards, .. } = self.pressure.if_set()?;
-        Some(waiting.take_all().and(guards.as_mut().map(|guards| guards.waiting.take_all())))
+        let mut wakeups = waiting.take_all();
+        if let Some(guards) = guards {
+            wakeups.append(guards.waiting.take_all());
+        }
+        Some(wakeups)
     }
 
     /// Returns the count of handled messages at which the actor must start checking for a stop request and for waiting
@@ -194,6 +198,14 @@ impl State {
         bytes == 0 || held == 0 || held + bytes <= REMOTE_BYTES_MAX as u64
     }
 
+    pub(super) fn add_queue_bytes(&mut self, bytes: u64) {
+        // A write allocates `pressure`, which a local message does not need.
+        if bytes > 0 {
+            self.pressure.queue_bytes += bytes;
+        }
+    }
+
+    /// The encoded size of the unhandled messages from other nodes, in the queue and in the actor's batch.
     pub(super) fn held_bytes(&self, handled: u64) -> u64 {
         self.pressure.queue_bytes
             + self.pressure.batch_bytes_each * self.taken.saturating_sub(handled)

@@ -76,11 +76,14 @@ impl<M: Send + 'static> Mailbox<M> {
         if state.is_shut {
             return Err(Refused::Closed(message));
         }
-        if (bytes > 0 || state.pushed >= state.next_check_at)
+
+        let needs_check = bytes > 0 || state.pushed >= state.next_check_at;
+        if needs_check
             && let Err(policy) = self.reserve(state, (self.guarded)(&message), bytes as u64)
         {
             return self.push_when_full(locked, message, trace, policy);
         }
+
         self.append(locked, Item::new(message, trace));
         Ok(None)
     }
@@ -98,6 +101,7 @@ impl<M: Send + 'static> Mailbox<M> {
         if locked.state.is_shut || locked.state.pushed >= locked.state.next_check_at {
             return Err(message);
         }
+
         self.append(locked, Item::Message(message));
         Ok(())
     }
@@ -139,17 +143,21 @@ impl<M: Send + 'static> Mailbox<M> {
     /// has stopped accepting messages.
     pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
         let mut locked = self.shared.locked.lock();
-        let (Locked { state, queue }, count) = (&mut *locked, messages.len());
+        let Locked { state, queue } = &mut *locked;
+        let count = messages.len();
         if state.is_shut || count == 0 {
             return Verdict::Go;
         }
-        let (has_full_methods, mut full) = (state.has_full_methods(), Vec::new());
+
+        let has_full_methods = state.has_full_methods();
+        let mut full = Vec::new();
         while let Some(item) = messages.pop() {
             if has_full_methods && let Some(message) = item.message() {
                 state.note_if_full((self.guarded)(message), &mut full);
             }
             queue.push_back(item);
         }
+
         let verdict = self.note_arrived(state, count, full, arrival);
         let was_waiting = std::mem::take(&mut state.is_actor_waiting);
         drop(locked);
@@ -210,7 +218,8 @@ impl<M: Send + 'static> Mailbox<M> {
         }
         self.note_taken(state, is_ready, task);
         let has_waiters = !state.pressure.waiting.is_empty();
-        let wakeups = has_waiters.then(|| self.take_waiters_for_batch(state));
+        let wakeups = if has_waiters { Some(self.take_waiters_for_batch(state)) } else { None };
+
         let taken = Self::swap_or_shrink(is_ready, queue, batch);
         drop(locked);
         if let Some(wakeups) = wakeups {
@@ -219,6 +228,7 @@ impl<M: Send + 'static> Mailbox<M> {
         taken
     }
 
+    /// Makes the queue the next batch. If there is nothing to take, frees the memory that an idle actor does not need.
     #[inline]
     fn swap_or_shrink(
         is_ready: bool,
@@ -229,6 +239,7 @@ impl<M: Send + 'static> Mailbox<M> {
             std::mem::swap(queue, batch);
             return Poll::Ready(Ok(()));
         }
+
         queue.shrink(IDLE_SLOTS_MAX);
         batch.shrink(IDLE_SLOTS_MAX);
         Poll::Pending
@@ -238,9 +249,11 @@ impl<M: Send + 'static> Mailbox<M> {
     /// accepted messages the actor has not begun.
     pub(crate) fn close_with(&self, take: impl FnOnce(&mut Queue<Item<M>>)) -> u64 {
         let mut locked = self.shared.locked.lock();
-        let (unhandled, wakeups) = self.note_closed(&mut locked.state);
+        let unhandled = self.note_closed(&mut locked.state);
+        let wakeups = locked.state.take_waiting();
         let mut queue = std::mem::take(&mut locked.queue);
         drop(locked);
+
         if !queue.is_empty() {
             take(&mut queue);
         }
@@ -263,26 +276,25 @@ impl AnyMailbox {
     ) -> Result<(), Overflow> {
         state.tell_watches(if bytes > 0 { Incoming::Remote } else { Incoming::Local });
         let has_bytes = state.has_bytes(bytes, self.handled());
-        let outcome = match self.overflow {
-            _ if has_bytes && self.has_room_for(method, state) => Ok(()),
+        if has_bytes && self.has_room_for(method, state) {
+            state.add_queue_bytes(bytes);
+            return Ok(());
+        }
+
+        match self.overflow {
             Overflow::DropOldest if has_bytes => {
                 if state.queued() > 0 {
                     state.note_evicted();
                 }
+                state.add_queue_bytes(bytes);
                 Err(Overflow::DropOldest)
             }
             Overflow::DropNewest => {
                 state.pressure.dropped += 1;
-                return Err(Overflow::DropNewest);
+                Err(Overflow::DropNewest)
             }
-            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => {
-                return Err(Overflow::Refuse);
-            }
-        };
-        if bytes > 0 {
-            state.pressure.queue_bytes += bytes;
+            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => Err(Overflow::Refuse),
         }
-        outcome
     }
 
     /// Records that the actor takes the queue, or begins to wait because that is empty.
@@ -296,14 +308,15 @@ impl AnyMailbox {
         }
     }
 
-    /// Returns how many accepted messages the actor has not begun, and the senders that wait.
+    /// Returns how many accepted messages the actor has not begun.
     #[inline]
-    fn note_closed(&self, state: &mut State) -> (u64, Option<Wakeups>) {
+    fn note_closed(&self, state: &mut State) -> u64 {
         state.closed = true;
         state.is_shut = true;
         state.is_actor_waiting = false;
+
         let unhandled = state.pushed.saturating_sub(self.handled());
-        (unhandled + self.postponed.load(Ordering::Relaxed), state.take_waiting())
+        unhandled + self.postponed.load(Ordering::Relaxed)
     }
 }
 
@@ -330,14 +343,18 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
-        let (method, mut unsent) = ((self.guarded)(&message), Some(message));
-        self.append_in_turn(method, None, &mut |queue| {
+        let method = (self.guarded)(&message);
+        let mut unsent = Some(message);
+        self.append_when_room(method, None, &mut |queue| {
             let queue: &mut dyn std::any::Any = queue;
             let queue = queue.downcast_mut::<Queue<Item<M>>>().expect("it is this mailbox's queue");
             queue.push_back(Item::new(unsent.take().expect("it is appended once"), trace));
         })
         .await;
-        unsent.map_or(Ok(()), Err)
+        match unsent {
+            Some(message) => Err(message),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn close(&self) {

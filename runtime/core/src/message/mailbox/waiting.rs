@@ -77,14 +77,18 @@ impl WaitList {
         self.shared_until += slots;
 
         // While a local sender waits, this is called for each message, so one slot is enough for those.
-        let first_sender = self.wakers.first_key_value().map_or(u64::MAX, |(number, _)| *number);
         let mut senders = Vec::new();
-        if slots > 0 && self.paused.front().is_some_and(|first| first_sender < first.number) {
+        if slots > 0
+            && let Some((first_sender, _)) = self.wakers.first_key_value()
+            && let Some(first_session) = self.paused.front()
+            && *first_sender < first_session.number
+        {
             senders = self.take_first(1);
             self.lent += 1;
             slots -= 1;
         }
 
+        // The other slots go to the sessions round-robin.
         let sessions_len = self.paused.len() as u64;
         for position in 0..slots.min(sessions_len) {
             let Some(mut first) = self.paused.pop_front() else { break };
@@ -121,18 +125,24 @@ impl WaitList {
     }
 
     fn take_first(&mut self, at_most: u64) -> Vec<Waker> {
-        let first = std::iter::from_fn(|| self.wakers.pop_first());
-        let at_most = usize::try_from(at_most).unwrap_or(usize::MAX);
-        let first: Vec<_> = first.take(at_most).map(|(_, waker)| waker).collect();
+        let mut first = Vec::new();
+        for _ in 0..at_most {
+            let Some((_, waker)) = self.wakers.pop_first() else { break };
+            first.push(waker);
+        }
+
         self.woken += first.len() as u64;
         first
     }
 
     /// Lets a woken sender claim the room that is reserved for it. Returns `false` if the sender is still in the list.
     fn claim_room(&mut self, number: u64) -> bool {
-        let was_woken = !self.wakers.contains_key(&number);
-        self.woken -= u64::from(was_woken);
-        was_woken
+        if self.wakers.contains_key(&number) {
+            return false;
+        }
+
+        self.woken -= 1;
+        true
     }
 
     /// Puts a sender into the list, at the end if it has no number yet. Returns its previous waker.
@@ -146,6 +156,7 @@ impl WaitList {
         if let Some(own) = self.wakers.remove(&number) {
             return GaveUp::WhileWaiting(own);
         }
+
         self.woken -= 1;
         let next = self.take_first(1).pop();
         self.lent = self.lent.min(self.woken);
@@ -169,12 +180,9 @@ pub(super) struct Wakeups {
 }
 
 impl Wakeups {
-    pub(super) fn and(mut self, others: Option<Self>) -> Self {
-        if let Some(others) = others {
-            self.senders.extend(others.senders);
-            self.paused.extend(others.paused);
-        }
-        self
+    pub(super) fn append(&mut self, others: Self) {
+        self.senders.extend(others.senders);
+        self.paused.extend(others.paused);
     }
 
     /// Wakes the senders and resumes the sessions. `mailbox` is the one that they waited for, and its lock must not be
@@ -214,7 +222,9 @@ impl<'a> Waiter<'a> {
 
     /// Whether the sender may claim room, because it has just arrived or was woken.
     pub(super) fn may_claim_room(&mut self, state: &mut State) -> bool {
-        if let Some(number) = self.number.filter(|_| self.is_queued) {
+        if self.is_queued
+            && let Some(number) = self.number
+        {
             self.is_queued = !state.wait_list(self.wait_for).claim_room(number);
         }
         !self.is_queued
@@ -232,7 +242,11 @@ impl<'a> Waiter<'a> {
 impl Drop for Waiter<'_> {
     /// A sender that gives up after it was woken passes the room on to the next one.
     fn drop(&mut self) {
-        let Some(number) = self.number.filter(|_| self.is_queued) else { return };
+        if !self.is_queued {
+            return;
+        }
+        let Some(number) = self.number else { return };
+
         let gave_up = self.mailbox.locked.lock().state.wait_list(self.wait_for).give_up(number);
         match gave_up {
             GaveUp::WhileWaiting(own) => drop(own),
@@ -250,7 +264,7 @@ impl AnyMailbox {
         message: &mut dyn AnyMessage,
         trace: Option<TraceContext>,
     ) -> bool {
-        self.append_in_turn(message.guarded(), None, &mut |queue| message.append_to(queue, trace))
+        self.append_when_room(message.guarded(), None, &mut |queue| message.append_to(queue, trace))
             .await
     }
 
@@ -264,6 +278,7 @@ impl AnyMailbox {
         if locked.state.is_shut {
             return false;
         }
+
         locked.state.note_pushed(1);
         locked.state.tell_watches(Incoming::Local);
         message.append_to(&mut locked.queue, trace);
@@ -272,7 +287,7 @@ impl AnyMailbox {
     }
 
     /// `method` is that of the message if it has a guard, and `number` its place if it has taken one.
-    pub(super) async fn append_in_turn(
+    pub(super) async fn append_when_room(
         &self,
         method: Option<usize>,
         number: Option<u64>,
@@ -290,6 +305,7 @@ impl AnyMailbox {
                 if state.is_full(method) {
                     return Poll::Ready(Err(Refused::Full(())));
                 }
+
                 if self.take_slot(&mut waiter, state) {
                     state.note_pushed(1);
                     state.tell_watches(Incoming::Local);
@@ -297,6 +313,7 @@ impl AnyMailbox {
                     self.wake(locked);
                     return Poll::Ready(Ok(()));
                 }
+
                 let earlier = waiter.wait(state, cx.waker());
                 self.update_attention(state);
                 drop(locked);
@@ -305,9 +322,12 @@ impl AnyMailbox {
             })
             .await;
             drop(waiter);
+
             match appended {
+                Ok(()) => return true,
+                Err(Refused::Closed(())) => return false,
+                // The method is full. The sender has left the wait list, so that it holds up no other method's messages.
                 Err(Refused::Full(())) => self.open(method).await,
-                appended => return appended.is_ok(),
             }
         }
     }
@@ -318,6 +338,7 @@ impl AnyMailbox {
         if !waiter.may_claim_room(state) || state.has_call_before(waiter.number) {
             return false;
         }
+
         if has_just_arrived {
             // An empty mailbox reserves nothing, or a woken sender that is not polled would block it for good.
             let is_empty = state.pushed <= self.handled();
@@ -357,6 +378,7 @@ impl AnyMailbox {
         if !state.pressure.is_set() {
             return;
         }
+
         let room = self.room(state).min(1);
         let wakeups = self.take_ready_waiters(state, room);
         drop(locked);

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-use super::{Destination, RemoteCall, Reply};
+use super::{Attached, Destination, RemoteCall, Reply};
 
 /// The state that a local caller shares with the [`Reply`]. For a remote caller, the `RemoteCall` has that state.
 #[derive(Debug, Default)]
@@ -39,11 +39,13 @@ impl<R> Reply<R> {
     pub(crate) fn attach_caller(&mut self) -> Arc<LocalCaller> {
         // `take_return` looks only at the outermost destination.
         if let Some(Destination::Returnable(returnable)) = &mut *self.to {
-            return returnable.0.attach_caller();
+            return returnable.reply.attach_caller();
         }
+
         let caller = Arc::default();
         let reply = Self::leading_to(self.to.take());
-        *self.to = Some(Destination::Attached(Box::new((reply, Arc::clone(&caller)))));
+        let attached = Attached { reply, caller: Arc::clone(&caller) };
+        *self.to = Some(Destination::Attached(Box::new(attached)));
         caller
     }
 
@@ -51,30 +53,36 @@ impl<R> Reply<R> {
     fn destinations(&self) -> impl Iterator<Item = &Destination<R>> {
         std::iter::successors(self.to.as_ref(), |destination| match destination {
             Destination::Local(_) | Destination::Remote(_) => None,
-            Destination::Attached(attached) => attached.0.to.as_ref(),
+            Destination::Attached(attached) => attached.reply.to.as_ref(),
             Destination::Deferred(deferred) => deferred.reply.to.as_ref(),
-            Destination::Returnable(returnable) => returnable.0.to.as_ref(),
+            Destination::Returnable(returnable) => returnable.reply.to.as_ref(),
             Destination::Held(held) => held.reply.to.as_ref(),
         })
     }
 
     /// The call, if it comes from another node.
     pub(crate) fn remote_call(&self) -> Option<&RemoteCall> {
-        let Destination::Remote(remote_call) = self.destinations().last()? else { return None };
-        Some(&remote_call.0.0)
+        let Destination::Remote(remote) = self.destinations().last()? else { return None };
+        Some(&remote.reply.call)
     }
 
     fn local_caller(&self) -> Option<&LocalCaller> {
-        self.destinations().find_map(|destination| {
-            let Destination::Attached(attached) = destination else { return None };
-            Some(&*attached.1)
-        })
+        for destination in self.destinations() {
+            if let Destination::Attached(attached) = destination {
+                return Some(&attached.caller);
+            }
+        }
+        None
     }
 
     /// When the caller's timeout expires.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let local = self.local_caller().and_then(|caller| caller.deadline.get().copied());
-        local.or_else(|| Some(self.remote_call()?.deadline))
+        if let Some(caller) = self.local_caller()
+            && let Some(deadline) = caller.deadline.get()
+        {
+            return Some(*deadline);
+        }
+        self.remote_call().map(RemoteCall::deadline)
     }
 
     /// Whether a caller on another node, or an actor that has forwarded the call, has cancelled it.
@@ -86,37 +94,52 @@ impl<R> Reply<R> {
     /// Completes if the caller drops or cancels the call, or loses its session, before its deadline.
     pub(crate) async fn cancelled(&mut self) {
         let deadline = self.deadline();
+
+        // Go through the wrappers to the destination that leads to the caller, and wait there.
         let mut caller: Option<&LocalCaller> = None;
         let mut reply = self;
         loop {
             reply = match &mut *reply.to {
                 Some(Destination::Local(sender)) => {
-                    let Some(LocalCaller { on_cancel, .. }) = caller else {
-                        break sender.closed().await;
-                    };
-                    let mut cancel = pin!(on_cancel.notified());
-                    break poll_fn(|task| match sender.poll_closed(task) {
-                        Poll::Pending => cancel.as_mut().poll(task),
-                        Poll::Ready(()) => Poll::Ready(()),
-                    })
-                    .await;
+                    until_local_caller_leaves(sender, caller).await;
+                    break;
                 }
-                Some(Destination::Remote(remote_call)) => {
-                    let back = &remote_call.0.0;
-                    break back.peer.cancels.until(back.call, || back.is_cancelled()).await;
+                Some(Destination::Remote(remote)) => {
+                    let call = &remote.reply.call;
+                    call.peer().cancels.until(call.number(), || call.is_cancelled()).await;
+                    break;
                 }
                 Some(Destination::Attached(attached)) => {
-                    caller = Some(&*attached.1);
-                    &mut attached.0
+                    caller = Some(&*attached.caller);
+                    &mut attached.reply
                 }
                 Some(Destination::Deferred(deferred)) => &mut deferred.reply,
-                Some(Destination::Returnable(returnable)) => &mut returnable.0,
+                Some(Destination::Returnable(returnable)) => &mut returnable.reply,
                 Some(Destination::Held(held)) => &mut held.reply,
                 None => pending().await,
             };
         }
+
+        // A caller also drops its call when that times out, which is no cancellation.
         if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             pending::<()>().await;
         }
     }
+}
+
+/// Completes when a local caller drops its call or cancels it.
+async fn until_local_caller_leaves<T>(
+    sender: &mut oneshot::Sender<T>,
+    caller: Option<&LocalCaller>,
+) {
+    let Some(caller) = caller else { return sender.closed().await };
+
+    let mut cancelled = pin!(caller.on_cancel.notified());
+    poll_fn(|task| {
+        if sender.poll_closed(task).is_ready() {
+            return Poll::Ready(());
+        }
+        cancelled.as_mut().poll(task)
+    })
+    .await;
 }

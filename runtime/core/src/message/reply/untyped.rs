@@ -54,18 +54,21 @@ impl ReturnSlot {
 
 impl<R> Reply<R> {
     pub(crate) fn returnable(self, slot: ReturnSlot) -> Self {
-        Self::leading_to(Some(Destination::Returnable(Box::new((self, slot)))))
+        let returnable = Returnable { reply: self, slot };
+        Self::leading_to(Some(Destination::Returnable(Box::new(returnable))))
     }
 }
 
 impl<R: Send + 'static> AnyReply for Reply<R> {
     fn take_return(&mut self, serial: u64) -> Option<GiveBack> {
-        let is_wanted = |to: &mut Destination<R>| matches!(to, Destination::Returnable(it) if it.1.callee == serial);
-        let Some(Destination::Returnable(returnable)) = self.to.take_if(is_wanted) else {
+        let Some(Destination::Returnable(returnable)) = &*self.to else { return None };
+        if returnable.slot.callee != serial {
             return None;
-        };
+        }
+
+        let Some(Destination::Returnable(returnable)) = self.to.take() else { return None };
         Some(Box::new(move |message| {
-            let (reply, slot) = *returnable;
+            let Returnable { reply, slot } = *returnable;
             *slot.message.lock() = Some(message);
             reply.fail(CallError::NoProc);
         }))
@@ -77,11 +80,18 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
     }
 }
 
-fn pass<R: Send + 'static>(Held { reply, gate, .. }: Held<R>, answer: Answer<R>) {
-    if gate.holds_replies() {
-        let down = |reason| CallError::Down(reason).into();
-        gate.hold(Box::new(move |durable| reply.answer(durable.map_err(down).and(answer))));
-    } else {
-        reply.answer(answer);
+/// Sends the answer once the gate releases it.
+fn pass<R: Send + 'static>(held: Held<R>, answer: Answer<R>) {
+    let Held { reply, gate, .. } = held;
+    if !gate.holds_replies() {
+        return reply.answer(answer);
     }
+
+    gate.hold(Box::new(move |durable| match durable {
+        Ok(()) => reply.answer(answer),
+        Err(reason) => {
+            drop(answer);
+            reply.fail(CallError::Down(reason));
+        }
+    }));
 }
