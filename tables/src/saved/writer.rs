@@ -22,6 +22,8 @@ use crate::proto::{HEARTBEAT, NoQuorumCause};
 use crate::store::RowChange;
 use crate::transaction::{Encoded, Tx};
 
+const LOG_TARGET: &str = "starlings_tables::saved::writer";
+
 /// Most changes of reminders that wait for the writer of one instance. Further ones wait in their own futures.
 const CHANGES_MAX: usize = 1024;
 
@@ -408,7 +410,7 @@ impl Instance {
         if let Some(Err(Err(error))) = newest.map(|caller| caller.send(outcome))
             && is_save
         {
-            tracing::warn!(node = %self.tables.node().name(), pid = %self.pid, %error,
+            tracing::warn!(target: LOG_TARGET, node = %self.tables.node().name(), pid = %self.pid, %error,
                 "saving an actor's state failed, and the actor will not notice because it did not await `save`");
         }
     }

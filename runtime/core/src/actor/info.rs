@@ -13,6 +13,8 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
 
+const LOG_TARGET: &str = "starlings_runtime::actor::info";
+
 /// Identifies one monitor. It is unique on the node that created the monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MonitorRef(pub u64);
@@ -254,12 +256,12 @@ fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
     let node = node.name();
     let event = info.type_name();
     if info.reports_failure() {
-        tracing::warn!(%node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
+        tracing::warn!(target: LOG_TARGET, %node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
     } else if info.0.concern == Some(Concern::FirstItem) {
-        tracing::warn!(%node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
+        tracing::warn!(target: LOG_TARGET, %node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
     } else if info.0.concern == Some(Concern::EndOfStream) && !expects_ends {
-        tracing::warn!(%node, %pid, "a stream has ended, and its actor keeps running without it: add an #[info] method for `TaskDone<()>`, which may call `cx.stop` or open the stream again");
+        tracing::warn!(target: LOG_TARGET, %node, %pid, "a stream has ended, and its actor keeps running without it: add an #[info] method for `TaskDone<()>`, which may call `cx.stop` or open the stream again");
     } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
-        tracing::debug!(%node, %pid, event, "no handler for this event");
+        tracing::debug!(target: LOG_TARGET, %node, %pid, event, "no handler for this event");
     }
 }

@@ -18,6 +18,8 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::{Check, Encoding, MethodKey};
 use crate::routing::dead_letters::DeadLetterReason;
 
+const LOG_TARGET: &str = "starlings_runtime::life::arrival";
+
 /// Ends the text of the error for a message whose key the actor lacks.
 pub(crate) const NO_SUCH_METHOD: &str =
     "has no method with this name and signature on the receiving node";
@@ -191,7 +193,7 @@ impl dyn ActorRecord {
             self.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
         }
         let pid = self.core().pid();
-        tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
+        tracing::debug!(target: LOG_TARGET, node = %source.node.name(), %pid, %error, "dropped a cast from another node");
     }
 }
 

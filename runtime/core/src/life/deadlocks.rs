@@ -26,6 +26,8 @@ use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
 
+const LOG_TARGET: &str = "starlings_runtime::life::deadlocks";
+
 /// The time between two checks. A cycle is reported at its third check, well before a call's default timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -170,7 +172,7 @@ impl Watch {
         let new_count = checks().filter(|check| check.wait.note_reported()).count();
         if new_count > 0 && self.allows_warning(format!("{kind} {about}")) {
             let node = node.name();
-            tracing::warn!(%node, %waits, "{what}");
+            tracing::warn!(target: LOG_TARGET, %node, %waits, "{what}");
         }
         Some(waits)
     }

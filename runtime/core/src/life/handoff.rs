@@ -39,6 +39,8 @@ use crate::remote::wire::Form;
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 use crate::stored::StoreError;
 
+const LOG_TARGET: &str = "starlings_runtime::life::handoff";
+
 /// The largest value that an actor can hand off to its successor, in encoded bytes. A larger value is refused.
 ///
 /// The limit is 8 MiB because the successor waits for the value, and a 100 Mbit/s network transfers that much within a
@@ -97,7 +99,7 @@ impl HandedOn {
     /// dropped.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
         self.value.read(&self.node).inspect_err(|error| {
-            tracing::warn!(node = %self.node.name(), %error, "cannot decode the handoff state from another instance of the actor");
+            tracing::warn!(target: LOG_TARGET, node = %self.node.name(), %error, "cannot decode the handoff state from another instance of the actor");
         })
     }
 }

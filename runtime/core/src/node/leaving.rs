@@ -37,6 +37,8 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 use crate::routing::first::first;
 
+const LOG_TARGET: &str = "starlings_runtime::node::leaving";
+
 /// For this long, keyed actors and singletons stay for the work under way, even if other nodes keep calling them. Most calls take
 /// less.
 const SLOW_WORK_MIN: Duration = Duration::from_secs(1);
@@ -242,9 +244,9 @@ impl Node {
             let step = *self.0.progress.step.lock();
             if is_last {
                 let busy = busy_types(&self.program_actors());
-                tracing::warn!(%node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
+                tracing::warn!(target: LOG_TARGET, %node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
             } else {
-                tracing::info!(%node, phase, step, "a phase of the drain is late; its work continues during the next phase");
+                tracing::info!(target: LOG_TARGET, %node, phase, step, "a phase of the drain is late; its work continues during the next phase");
             }
             false
         };

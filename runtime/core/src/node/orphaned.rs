@@ -12,6 +12,8 @@ use super::per_thread::NodeHandle;
 use super::phases::Phase;
 use crate::reason::ExitReason;
 
+const LOG_TARGET: &str = "starlings_runtime::node::orphaned";
+
 impl Node {
     /// Starts a task that cleans up the node when the runtime drops the task. The task does not keep the node alive.
     pub(super) fn release_on_runtime_drop(&self) {
@@ -33,7 +35,7 @@ impl Drop for RuntimeGuard {
         if !node.advance(Phase::Released) {
             return;
         }
-        tracing::debug!(node = %node.name(), "the tokio runtime ended before the node had shut down");
+        tracing::debug!(target: LOG_TARGET, node = %node.name(), "the tokio runtime ended before the node had shut down");
         if let Some(carrier) = node.carrier() {
             carrier.abort();
         }

@@ -10,6 +10,8 @@ use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
+const LOG_TARGET: &str = "starlings_runtime::supervisor::adopted";
+
 /// A child's spec, its `handover` slot, and the node to which it is assigned.
 #[derive(Debug)]
 pub(super) struct ChildRecord {
@@ -79,6 +81,7 @@ impl ChildRecord {
         ];
         if dropped.iter().any(Result::is_err) {
             tracing::warn!(
+                target: LOG_TARGET,
                 node = %supervisor.node(),
                 %supervisor,
                 child,

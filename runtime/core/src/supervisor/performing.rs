@@ -17,6 +17,8 @@ use crate::proto::supervision::{
     ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
 };
 
+const LOG_TARGET: &str = "starlings_runtime::supervisor::performing";
+
 /// The event that the supervisor's alarm has fired.
 #[derive(Debug)]
 pub(super) struct Elapsed;
@@ -228,9 +230,9 @@ impl Supervisor {
                     self.log_giving_up();
                 }
                 if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
-                    tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
+                    tracing::debug!(target: LOG_TARGET, %node, %supervisor, %reason, ?cause, "supervisor exiting");
                 } else {
-                    tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
+                    tracing::info!(target: LOG_TARGET, %node, %supervisor, %reason, ?cause, "supervisor exiting");
                 }
                 self.exit_reason = Some(reason.clone());
                 cx.stop(reason);

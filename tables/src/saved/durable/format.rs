@@ -20,6 +20,8 @@ use crate::saved::custody::{Release, releases_of_peers};
 use crate::service::Tables;
 use crate::store::DurableFormat;
 
+const LOG_TARGET: &str = "starlings_tables::saved::durable::format";
+
 /// What a node knows of the format.
 #[derive(Default)]
 struct Known {
@@ -102,7 +104,7 @@ impl Tables {
 
         let has_rows = known.has_rows.load(SeqCst);
         if !has_rows && !known.has_advised.swap(true, SeqCst) {
-            tracing::warn!(node = %self.node().name(),
+            tracing::warn!(target: LOG_TARGET, node = %self.node().name(),
                 "the store keeps durable messages and request IDs in the format of 0.1.4, which has low limits: if the store supports rows, and you will not roll back to that release, run `durable switch` in the shell, or call `switch_durable_format`");
         }
         Ok(has_rows)

@@ -22,6 +22,8 @@ use crate::saved::commit::{Casts, Change};
 use crate::saved::instance::{Instance, State};
 use crate::transaction::{Encoded, Tx};
 
+const LOG_TARGET: &str = "starlings_tables::saved::durable::turn";
+
 /// What a turn commits, besides its messages and its receipt.
 pub(super) struct Update {
     /// The state, if it has changed.
@@ -171,7 +173,7 @@ impl Instance {
         self.report_lost_casts(&casts, &why);
         let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
         report_error!(node, problem, is_logged: !(is_full && has_caller), "a handler of a durable actor was rolled back",
-            node = %node.name(), pid = %self.pid, kind = actor, error = %why);
+            target: LOG_TARGET, node = %node.name(), pid = %self.pid, kind = actor, error = %why);
     }
 }
 

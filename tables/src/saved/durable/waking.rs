@@ -17,6 +17,8 @@ use crate::saved::custody::may_have_other_store;
 use crate::service::Tables;
 use crate::store::StateKey;
 
+const LOG_TARGET: &str = "starlings_tables::saved::durable::waking";
+
 type Call = fn(&Node, (Namespace, String), Bytes) -> BoxFuture<'static, Result<Bytes, RefError>>;
 
 /// Calls the hidden method of one actor type.
@@ -127,5 +129,5 @@ pub(super) fn report_undelivered(
     let why = format!("to {}: {error}", actor_text(to));
     report_error!(node, Problem::error("Undelivered", actor, &why), is_logged: is_new,
         "a durable send cannot be delivered, and is retried: `durable list` in the shell shows such messages",
-        node = %node.name(), error = %Escaped(&why));
+        target: LOG_TARGET, node = %node.name(), error = %Escaped(&why));
 }

@@ -18,6 +18,8 @@ use super::{Notes, Probe, Shape};
 use crate::panics::catch_panic;
 use crate::remote::wire::{Check, Encoding, MethodId, MethodKey};
 
+const LOG_TARGET: &str = "starlings_runtime::remote::fingerprint::checks";
+
 /// The checks of the arguments of `init` and of each method. The macros build them once for each type.
 #[derive(Debug)]
 pub struct Checks {
@@ -187,6 +189,7 @@ impl Checks {
         let digest = Digest::of(shape);
         if !digest.is_complete {
             tracing::warn!(
+                target: LOG_TARGET,
                 actor = self.name,
                 method,
                 r#type = shape.type_name,

@@ -21,6 +21,8 @@ use crate::saved::durable::wire::{LineId, Request, Response};
 use crate::saved::instance::{Instance, State};
 use crate::store::DurableFormat;
 
+const LOG_TARGET: &str = "starlings_tables::saved::durable::embedded::courier";
+
 impl State {
     fn line(&self, id: LineId) -> Option<&Line> {
         self.durable.as_ref()?.ledger.lines.get(&id)
@@ -147,7 +149,7 @@ impl Instance {
         let (node, why) = (self.tables.node(), format!("to {to}: {error}"));
         report_error!(node, Problem::error("Undelivered", &to.actor, &why).of(&self.pid), is_logged: is_new,
             "a durable send cannot be delivered, and is retried: `undelivered` lists such messages",
-            node = %node.name(), pid = %self.pid, error = %starlings_runtime::Escaped(&why));
+            target: LOG_TARGET, node = %node.name(), pid = %self.pid, error = %starlings_runtime::Escaped(&why));
         if is_new {
             self.change_ledger(|_| ());
             self.store_lazily().await;
