@@ -16,7 +16,7 @@
 
 mod copying;
 mod health;
-mod kept;
+mod kept_keys;
 mod operation;
 mod owners;
 mod peers;
@@ -34,12 +34,12 @@ use starlings_runtime::service::KeptStore;
 use starlings_runtime::{ChildSpec, Node};
 use tokio::time::Instant;
 
-use crate::creation::DatabaseGate;
 use crate::lock::Holders;
+use crate::replica::creation::DatabaseGate;
 use crate::store::{Answer, DatabaseError, Store};
 use health::Health;
 pub(crate) use health::{Purpose, check_ready};
-use kept::KeptInDatabase;
+use kept_keys::KeptInDatabase;
 pub(crate) use operation::Operation;
 use owners::Checks;
 pub(crate) use peers::{admit, look_for_stores, peer_with_data};

@@ -12,9 +12,9 @@ use starlings_runtime::{Escaped, NodeId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::effects::Reply;
 use crate::proto::wire::Outcome;
 use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, VotersError, WAIT_MAX};
+use crate::replica::effects::Reply;
 
 /// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
 ///

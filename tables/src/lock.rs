@@ -3,6 +3,9 @@
 
 mod claim;
 mod in_database;
+mod strong_names;
+pub(crate) mod suspension;
+pub(crate) mod waiters;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,16 +19,16 @@ use starlings_runtime::{Alarm, AnyPid, Escaped, Node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::catalog::NAMES;
-use crate::effects::micros;
 use crate::error::TableError;
 use crate::proto::row::Row;
 use crate::proto::{View, WAIT_MAX};
+use crate::replica::effects::micros;
 use crate::service::Tables;
 use crate::store::ClaimId;
-use crate::suspension::{Lease, Validity, suspended};
+use crate::table::catalog::NAMES;
 use crate::transaction::Tx;
 pub use claim::Locking;
+use suspension::{Lease, Validity, suspended};
 
 /// Replaces a time that no clock can represent: some thirty years.
 const FAR: Duration = Duration::from_secs(1_000_000_000);

@@ -14,15 +14,15 @@ use tokio::time::timeout;
 
 use crate::config::TablesConfig;
 use crate::database::Database;
-use crate::effects::{Reply, Shared, Writer};
 use crate::error::{PendingWrite, TableError};
-use crate::kept::KeptKeys;
+use crate::kept_keys::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Change, Group, Outcome};
 use crate::proto::{
     Answer, Content, NoQuorumCause, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX,
 };
-use crate::write_window::WriteKind;
+use crate::replica::effects::{Reply, Shared, Writer};
+use crate::replica::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
 pub(crate) const TABLES: &str = "starlings.tables";
@@ -86,7 +86,9 @@ pub(crate) enum Written {
 /// `BadList` or `Storage`; nothing is left open.
 pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
     let list = config.list()?;
-    node.on_phase(Phase::Peers, "tables", |node| Box::pin(crate::staying::stay_for_peers(node)));
+    node.on_phase(Phase::Peers, "tables", |node| {
+        Box::pin(crate::replica::shutdown::stay_for_peers(node))
+    });
     let configured = |storage| {
         let tables = Tables::new(node, list.clone(), storage);
         let _ = tables.0.is_started.set(());
@@ -172,7 +174,7 @@ impl Tables {
     fn child(&self) -> ChildSpec {
         let tables = self.clone();
         Driver::child("tables", move |node| {
-            crate::voters::add_reports(node);
+            crate::replica::voters::add_reports(node);
             crate::durable::report::add(node);
             Arc::clone(tables.driver())
         })

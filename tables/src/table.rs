@@ -3,7 +3,12 @@
 //! Reads fail until a replica has once been up to date, because a node that has just started would show an empty table.
 
 mod atomic;
+pub(crate) mod catalog;
 mod clearing;
+pub(crate) mod fetch;
+pub(crate) mod index;
+pub(crate) mod reserved;
+pub(crate) mod watch;
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -16,7 +21,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::service::ReadBack;
 
-use crate::catalog::{CATALOG, Description, check_name};
 use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{
@@ -28,6 +32,7 @@ use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::Encoded;
 pub use atomic::Versioned;
+use catalog::{CATALOG, Description, check_name};
 
 /// A sorted map that is replicated with Raft. `node.open_table(name)` returns this handle, which is cheap to clone.
 ///

@@ -1,9 +1,10 @@
 //! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
 
 mod detached;
-mod place;
-mod running;
-mod turns;
+mod read_set;
+mod retry_loop;
+mod row_queue;
+mod write_key;
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -15,22 +16,22 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Form;
 
-use crate::catalog::{CATALOG, Description, TABLES_MAX};
 use crate::error::{TableError, counted};
-use crate::fetch::{Coverage, Direction, Source, Wanted};
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, bytes_of, mismatched_prefix};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::wire::{Change, Command, Read, Write};
 use crate::proto::{Content, View};
-use crate::read_set::ReadSet;
+use crate::replica::write_window::WriteKind;
 use crate::service::Tables;
+use crate::table::catalog::{CATALOG, Description, TABLES_MAX};
+use crate::table::fetch::{Coverage, Direction, Source, Wanted};
 use crate::table::{Table, Untyped};
-use crate::write_window::WriteKind;
 pub(crate) use detached::Detached;
-pub(crate) use place::Place;
-pub(crate) use running::{Finished, Strategy};
-pub(crate) use turns::{Contested, Turns};
+use read_set::ReadSet;
+pub(crate) use retry_loop::{Finished, Strategy};
+pub(crate) use row_queue::{Contested, Turns};
+pub(crate) use write_key::Place;
 
 /// The maximum size of an encoded key, in bytes. Encoding adds two bytes to a string.
 ///

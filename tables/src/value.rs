@@ -1,5 +1,7 @@
 //! Encodes and decodes the program's values for rows and saved states, with the errors of this crate.
 
+mod rewrite;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::service::{ReadBack, StoreError};

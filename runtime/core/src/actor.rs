@@ -2,11 +2,17 @@
 //!
 //! The macro writes both; writing them by hand gives the same actor. See `tests/actors/by_hand.rs`.
 
+pub(crate) mod cell;
+pub(crate) mod child_exits;
 pub(crate) mod context;
-pub(crate) mod info;
+pub(crate) mod events;
+mod group_notice;
+pub(crate) mod lifecycle;
+pub(crate) mod message_loop;
 pub mod returned;
+pub(crate) mod start_and_exit;
 pub(crate) mod tasks;
-pub(crate) mod timing;
+pub(crate) mod timers;
 
 use std::fmt;
 use std::future::Future;
@@ -15,21 +21,21 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::actor::context::Cx;
-use crate::actor::info::Info;
+use crate::call::reply::{AnyReply, Encode, ReplyTo};
+use crate::codec::MethodKey;
+use crate::codec::envelope::Envelope;
+use crate::codec::fingerprint::Checks;
+use crate::codec::round_trip::RoundTrip;
 use crate::error::CallError;
 use crate::interface::table::Implementation;
+use crate::mailbox::{self, Overflow};
 use crate::message::erased::RemoteMethods;
-use crate::message::mailbox::{self, Overflow};
-use crate::message::reply::{AnyReply, Encode, ReplyTo};
 use crate::node::Node;
 use crate::node::resources::NotProvided;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
-use crate::remote::envelope::Envelope;
-use crate::remote::fingerprint::Checks;
 use crate::remote::invoking::Invoker;
-use crate::remote::round_trip::RoundTrip;
-use crate::remote::wire::MethodKey;
+use events::Info;
 
 /// The result of `init` and of handlers. An error makes the actor exit, and becomes its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;

@@ -5,14 +5,15 @@ pub mod named;
 
 use bytes::Bytes;
 
-use crate::actor::info::MonitorRef;
+use crate::actor::events::MonitorRef;
+use crate::codec::envelope::Envelope;
+use crate::codec::{self, MethodKey, MethodRef};
+use crate::diagnostics::trace::Trace;
 use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
-use crate::message::trace::Trace;
 use crate::reason::ExitReason;
 use crate::remote::decoding;
-use crate::remote::envelope::Envelope;
-use crate::remote::wire::{self, CallRef, Header, MethodKey, MethodRef, RunRequest, SpawnRequest};
+use crate::remote::wire::{self, CallRef, Header, RunRequest, SpawnRequest};
 
 /// Splits an envelope into its header and payload. Returns `false` if the bytes are not a valid envelope.
 ///
@@ -50,9 +51,9 @@ pub fn splits(envelope: &[u8]) -> bool {
 pub fn takes_arguments(payload: &[u8]) -> bool {
     type Arguments = (Bytes, u16, Bytes);
     fn take(mut rest: &[u8]) -> Result<(Arguments, &[u8]), postcard::Error> {
-        let first = wire::take_argument(&mut rest)?;
-        let second = wire::take_argument(&mut rest)?;
-        let third = wire::take_argument(&mut rest)?;
+        let first = codec::take_argument(&mut rest)?;
+        let second = codec::take_argument(&mut rest)?;
+        let third = codec::take_argument(&mut rest)?;
         Ok(((first, second, third), rest))
     }
     let payload = Bytes::copy_from_slice(payload);
@@ -64,9 +65,9 @@ pub fn takes_arguments(payload: &[u8]) -> bool {
         return false;
     };
     let mut envelope = Envelope::default();
-    let encoded = wire::append_argument(&arguments.0, &mut envelope)
-        .and_then(|()| wire::append_argument(&arguments.1, &mut envelope))
-        .and_then(|()| wire::append_argument(&arguments.2, &mut envelope));
+    let encoded = codec::append_argument(&arguments.0, &mut envelope)
+        .and_then(|()| codec::append_argument(&arguments.1, &mut envelope))
+        .and_then(|()| codec::append_argument(&arguments.2, &mut envelope));
     assert!(encoded.is_ok(), "{arguments:?} are not encoded again");
     assert_eq!(take(&Vec::from(envelope)), Ok((arguments, &[][..])), "encoded again");
     true

@@ -44,7 +44,7 @@ use ::ractor::{ActorRef, Message};
 use tokio::sync::oneshot;
 
 use crate::actor::context::Cx;
-use crate::actor::info::Info;
+use crate::actor::events::Info;
 use crate::actor::{Actor, Result};
 use crate::error::SpawnError;
 use crate::node::Node;

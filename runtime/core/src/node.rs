@@ -3,28 +3,18 @@
 pub(crate) mod actors;
 pub(crate) mod alarm;
 pub(crate) mod control;
-pub(crate) mod counters;
 pub(crate) mod followers;
 pub(crate) mod inspect;
-pub(crate) mod journal;
-pub(crate) mod kept_store;
-pub(crate) mod leaving;
 pub(crate) mod membership;
 pub(crate) mod names;
-mod orphaned;
-mod others;
 pub(crate) mod parts;
+mod peers;
 pub(crate) mod per_thread;
-pub(crate) mod phases;
-pub(crate) mod problems;
 pub(crate) mod registry;
-pub(crate) mod requests;
 pub(crate) mod resources;
-mod schedule;
 pub(crate) mod shutdown;
-mod stopping;
+pub(crate) mod stored_values;
 pub(crate) mod timers;
-pub(crate) mod timings;
 pub(crate) mod types;
 pub(crate) mod waiters;
 
@@ -40,35 +30,35 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use crate::actor::Actor;
-use crate::actor::info::MonitorRef;
-use crate::bond::signal::Signal;
+use crate::actor::cell::AnyCell;
+use crate::actor::events::MonitorRef;
+use crate::diagnostics::counters::Counters;
+use crate::diagnostics::journal::Journal;
+use crate::diagnostics::problems::Problems;
+use crate::diagnostics::timings::Timings;
 use crate::error::CallError;
 use crate::identity::{NodeId, NodeInstance};
-use crate::life::cell::AnyCell;
-use crate::life::spawn::Spawn;
-use crate::node::counters::Counters;
+use crate::links::signal::Signal;
 use crate::node::followers::Follower;
-use crate::node::journal::Journal;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
 use crate::node::per_thread::{Handles, NodeHandle, Padded, PerThread};
-use crate::node::phases::Progress;
-use crate::node::problems::Problems;
 use crate::node::registry::RegistryPort;
-use crate::node::requests::Requests;
 use crate::node::resources::Resources;
-use crate::node::timings::Timings;
 use crate::node::types::{SpawnableType, TypeTable};
 use crate::node::waiters::Waiters;
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
 use crate::platform::Platform;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{Carrier, LaneKey};
+use crate::remote::idle_sessions::Needs;
 use crate::remote::limits::PeerLimits;
-use crate::remote::needs::Needs;
 use crate::remote::on::On;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
+use crate::spawn::Spawn;
+use shutdown::phases::Progress;
+use shutdown::request_streams::Requests;
 
 type Table<K, V> = DashMap<K, V, foldhash::fast::RandomState>;
 
@@ -114,9 +104,9 @@ pub(crate) struct NodeInner {
     registry: OnceLock<Arc<dyn RegistryPort>>,
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
     counters: Counters,
-    journal: Journal,
-    problems: Problems,
-    timings: Timings,
+    pub(crate) journal: Journal,
+    pub(crate) problems: Problems,
+    pub(crate) timings: Timings,
     peer_limits: PeerLimits,
     /// See [`Node::admit_only_calls_to`].
     only_callee: OnceLock<&'static str>,
@@ -186,7 +176,7 @@ impl Node {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        self.platform().spawn(Box::pin(requests::NODE_TASK.scope((), future)))
+        self.platform().spawn(Box::pin(shutdown::request_streams::NODE_TASK.scope((), future)))
     }
 
     /// Selects a node by name, to spawn or find actors on it. It may be this node.

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::actor::Actor;
+use crate::actor::cell::ActorCell;
 use crate::identity::{Incarnation, NodeId, NodeInstance};
-use crate::life::cell::ActorCell;
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
 use crate::routing::router::Router;

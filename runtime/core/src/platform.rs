@@ -17,10 +17,10 @@ pub use simulator::{ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use crate::life::hosting::spawn_boxed;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::sender::NumberedSenders;
+use crate::scheduling::task_or_thread::spawn_boxed;
 
 /// A tokio runtime on which a node runs tasks, and the simulator that controls the node in a test.
 #[derive(Debug, Clone)]
@@ -153,7 +153,7 @@ impl Platform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        let work = || crate::node::requests::NODE_TASK.sync_scope((), work);
+        let work = || crate::node::shutdown::request_streams::NODE_TASK.sync_scope((), work);
         if self.simulator.is_none() {
             return self.spawn_blocking(work);
         }

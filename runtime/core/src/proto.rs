@@ -1,7 +1,7 @@
 //! The runtime's pure state machines, which use no clock, tasks or sockets.
 
 pub(crate) mod backoff;
-pub(crate) mod bonds;
+pub(crate) mod links;
 #[cfg(test)]
 mod random;
 pub(crate) mod routing;

@@ -192,39 +192,40 @@
 //! | `Counters::set_refused_connections` | registers the transport's counter of refused connections |
 
 pub use crate::actor::HoldsKey;
+pub use crate::actor::start_and_exit::QueuedStart;
+pub use crate::codec::by_name::rename_arguments;
+pub use crate::codec::fingerprint::{Outline, Positional, Shape, Signature, make_up_values};
+#[cfg(feature = "named-values")]
+pub use crate::codec::named::scan::take_named;
+pub use crate::codec::parameters::ArgumentMatch;
+pub use crate::codec::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
+pub use crate::diagnostics::journal::{Details, Entry, Journal, Topic};
+pub use crate::diagnostics::problems::{Lasting, OpenCall, Problem, ProblemSummary};
+pub use crate::diagnostics::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
+pub use crate::diagnostics::trace::CapturedTrace;
+pub use crate::hosting::effects::{Effects, HoldingEffects};
+pub use crate::hosting::effects::{after_commit, catch_handler, holds_effects, refuse_commit};
+pub use crate::hosting::gate::{Admission, AskGate, Gate, HeldReply};
+pub use crate::hosting::handoff::{Encoded, Handoff};
+pub use crate::hosting::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
+pub use crate::hosting::keyed_start::{Hosted, Notice, OnStart};
 pub use crate::interface::expected_type;
-pub use crate::life::effects::{Effects, HoldingEffects};
-pub use crate::life::effects::{after_commit, catch_handler, holds_effects, refuse_commit};
-pub use crate::life::ending::QueuedStart;
-pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
-pub use crate::life::handoff::{Encoded, Handoff};
-pub use crate::life::hosted::{Hosted, Notice, OnStart};
-pub use crate::life::hosting::spawn_boxed;
-pub use crate::message::trace::CapturedTrace;
 pub use crate::node::followers::Follower;
 pub use crate::node::inspect::{AwaitedCall, Seen};
-pub use crate::node::journal::{Details, Entry, Journal, Topic};
-pub use crate::node::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
-pub use crate::node::phases::Phase;
-pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
 pub use crate::node::registry::registry_of;
-pub use crate::node::requests::RequestEnd;
-pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
+pub use crate::node::shutdown::phases::Phase;
+pub use crate::node::shutdown::request_streams::RequestEnd;
+pub use crate::node::stored_values::{ReadBack, StoreError, encode_named, encode_with};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use crate::proto::backoff::backoff_delay;
 pub use crate::proto::splitmix::splitmix64;
 pub use crate::proto::supervision::{Sight, Standing, Turns};
-pub use crate::remote::fingerprint::{Outline, Positional, Shape, Signature, make_up_values};
 pub use crate::remote::interface::{Interface, Operation, OperationKind};
 pub use crate::remote::invoking::Invoker;
 pub use crate::remote::lookup::{Broadcast, check_of};
 pub use crate::remote::sender::NumberedSenders;
 pub use crate::remote::sender::after_yield;
-pub use crate::remote::wire::by_name::rename_arguments;
-#[cfg(feature = "named-values")]
-pub use crate::remote::wire::named::scan::take_named;
-pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
 pub use crate::routing::address::{Address, AddressSpace};
 pub use crate::routing::dead_letters::Recipient;
 pub use crate::routing::detour::{BoxedReply, Detour};
@@ -234,5 +235,4 @@ pub use crate::routing::locator::{
 pub use crate::routing::open_calls::open_calls;
 pub use crate::routing::relay::{HostRequest, RelayedCall};
 pub use crate::routing::supervised_groups::GroupId;
-pub use crate::stored::parameters::ArgumentMatch;
-pub use crate::stored::{ReadBack, StoreError, encode_named, encode_with};
+pub use crate::scheduling::task_or_thread::spawn_boxed;

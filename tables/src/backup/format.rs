@@ -18,11 +18,11 @@ use starlings_replication::proto::batch;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BackupSummary, Fault};
-use crate::catalog::{STATES, check_name, has_durable_rows};
 use crate::proto::View;
 use crate::proto::row::Row;
 use crate::proto::tree::Cursor;
 use crate::proto::wire::Group;
+use crate::table::catalog::{STATES, check_name, has_durable_rows};
 
 const MAGIC: &[u8; 16] = b"starlings-backup";
 

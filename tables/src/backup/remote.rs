@@ -23,10 +23,10 @@ use tokio::time::timeout;
 
 use super::writer::BackupWriter;
 use super::{BackupSummary, blocking};
-use crate::effects::Shared;
 use crate::error::TableError;
 use crate::proto::State;
-use crate::reform::read;
+use crate::replica::effects::Shared;
+use crate::replica::reform::read;
 use crate::service::Tables;
 
 /// The message number of a [`Question`] and of its [`Answer`].

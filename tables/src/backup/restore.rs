@@ -19,12 +19,12 @@ use super::format::{self, Contents, Decoder, Header};
 use super::temporary::Temporary;
 use super::{BackupSummary, Fault, backup_error};
 use crate::config::TablesConfig;
-use crate::effects::micros;
 use crate::error::TableError;
 use crate::file;
 use crate::proto::roster::ROSTER;
 use crate::proto::wire::{Config, Group, Head, Position, Sessions, first_index};
 use crate::proto::{Identity, member_id};
+use crate::replica::effects::micros;
 
 /// Why an existing tables file is refused.
 const EXISTS: &str = "the file already exists, and a restore never replaces a tables file: stop the node and move the file away";

@@ -3,10 +3,10 @@ use std::fs;
 use super::format::{CHUNK_BYTES, Contents, Decoder};
 use super::*;
 use crate::TablesConfig;
-use crate::catalog::LOCKS;
 use crate::proto::row::{Owner, Row};
 use crate::proto::rows::Rows;
 use crate::proto::wire::Group;
+use crate::table::catalog::LOCKS;
 use crate::testing::{fill, start};
 
 const GROUP: Group = Group { family: 1, began: 2, salt: 3 };

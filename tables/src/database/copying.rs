@@ -19,18 +19,19 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Database, Purpose, kept::merge, records};
-use crate::catalog::{KEPT, STATES};
+use super::kept_keys::merge;
+use super::{Database, Purpose, records};
+use crate::durable::copying::{copy_format, copy_rows, has_work, messages_in};
 use crate::error::TableError;
-use crate::fetch::{Direction, Wanted};
-use crate::kept::decode;
+use crate::kept_keys::decode;
 use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::proto::{View, WAIT_MAX};
-use crate::saved::durable::copying::{copy_format, copy_rows, has_work, messages_in};
 use crate::service::Tables;
 use crate::store::{Answer, Loaded, StateKey, Store, StoredState};
+use crate::table::catalog::{KEPT, STATES};
+use crate::table::fetch::{Direction, Wanted};
 
 const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database (for the runner, with STARLINGS_COPY_TO); if the database is the current one, start without these tables (for the runner, unset STARLINGS_TABLES and STARLINGS_VOTERS), or have a program without `store` remove their states";
 

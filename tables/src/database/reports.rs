@@ -6,9 +6,9 @@ use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
 
 use super::Database;
+use crate::replica::voters::LOCKS_COLUMNS;
 use crate::service::Tables;
 use crate::store::LockSpace;
-use crate::voters::LOCKS_COLUMNS;
 
 const STORE_COLUMNS: &[&str] =
     &["name", "id", "is_up", "latency", "operations", "failures", "busy", "error"];

@@ -22,13 +22,13 @@ use super::layout::{self, Format, WITH_DURABLE_ROWS};
 use super::removals::Removals;
 use super::wal::{Changes, Seed};
 use super::{Insert, discarded, space};
-use crate::catalog::{DURABLE_META, HAS_ROWS};
 use crate::proto::Identity;
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::store::Snapshot;
 use crate::proto::tree::Item as _;
 use crate::proto::wire::{Entry, Head};
+use crate::table::catalog::{DURABLE_META, HAS_ROWS};
 
 pub(super) type RowsDefinition<'a> =
     TableDefinition<'a, (&'static str, &'static [u8]), &'static [u8]>;

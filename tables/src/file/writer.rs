@@ -10,9 +10,9 @@ use starlings_runtime::{
 };
 
 use super::{DueSave, File};
-use crate::catalog::has_durable_rows;
 use crate::proto::State;
 use crate::service::Tables;
+use crate::table::catalog::has_durable_rows;
 
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";

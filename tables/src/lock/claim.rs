@@ -8,13 +8,13 @@ use starlings_runtime::{AnyPid, BoxFuture};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{FAR, Lock};
-use crate::catalog::{LOCKS, NAMES};
 use crate::database::look_for_stores;
 use crate::error::{TableError, counted};
-use crate::fetch::Wanted;
 use crate::proto::row::Row;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
+use crate::table::catalog::{LOCKS, NAMES};
+use crate::table::fetch::Wanted;
 use crate::transaction::{Finished, Strategy, WRITES_MAX, check_sizes};
 
 /// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.

@@ -7,13 +7,13 @@ use starlings_runtime::service::encode_kept;
 use tokio::time::timeout;
 
 use super::{Hold, Holder, Lock, Locking};
-use crate::catalog::{LOCKS, NAMES};
 use crate::database::{Database, Purpose};
 use crate::error::{TableError, counted};
 use crate::proto::WAIT_MAX;
 use crate::retries::retry_pause;
 use crate::service::Tables;
 use crate::store::{Acquired, Claim, ClaimId, DatabaseError, HeldKey, LockSpace};
+use crate::table::catalog::{LOCKS, NAMES};
 use crate::transaction::TRANSACTION_BYTES_MAX;
 
 impl Locking {

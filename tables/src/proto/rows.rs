@@ -13,7 +13,7 @@ use super::row::Row;
 use super::spare::Spares;
 use super::tree::{Item, Tree};
 use super::wire::Read;
-use crate::saved::durable::record::has_names;
+use crate::durable::record::has_names;
 
 /// A table without rows, which counts as changed whenever a table is dropped. It stands in for the tables that no longer exist.
 const DROPPED: &str = "starlings.dropped";

@@ -6,11 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Table;
-use crate::catalog::Description;
 use crate::error::TableError;
 use crate::proto::keys::{TableKey, ToKey, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::wire::Command;
+use crate::table::catalog::Description;
 use crate::transaction::{Contested, Strategy, Tx, check_sizes};
 
 /// A value, and the version of its row.

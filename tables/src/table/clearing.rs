@@ -5,11 +5,13 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::ordered::OrdSet;
 
 use super::Table;
-use crate::catalog::{CATALOG, Description, INDEX_TABLES, check_name, index_table, index_tables};
 use crate::error::TableError;
 use crate::proto::keys::TableKey;
 use crate::proto::wire::Command;
 use crate::service::Tables;
+use crate::table::catalog::{
+    CATALOG, Description, INDEX_TABLES, check_name, index_table, index_tables,
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Removal {

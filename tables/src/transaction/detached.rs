@@ -2,10 +2,10 @@
 
 use super::Tx;
 use crate::error::{TableError, counted};
-use crate::fetch::Source;
 use crate::proto::wire::Group;
 use crate::service::Tables;
 use crate::store::{Attachment, RowChange, StateChange};
+use crate::table::fetch::Source;
 use crate::transaction::{TRANSACTION_BYTES_MAX, WRITES_MAX};
 
 #[derive(Default)]

@@ -16,20 +16,20 @@ use serde::de::DeserializeOwned;
 pub(crate) use then::Continuation;
 
 use crate::actor::Actor;
-use crate::actor::info::{Event, Info, MonitorRef, NodeEvent};
+use crate::actor::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::actor::events::{Event, Info, MonitorRef, NodeEvent};
 use crate::actor::tasks::{Request, TaskRef};
-use crate::actor::timing::{ActorTimers, Timeout, TimerRef};
-use crate::bond::signal::Signal;
-use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
-use crate::life::effects::{Effects, Scheduled, note_scheduled};
-use crate::life::gate::Gate;
-use crate::life::handoff::{Busy, HandOnError, Handoff};
-use crate::life::spawn::{Spawn, Spawning};
-use crate::message::reply::Reply;
+use crate::actor::timers::{ActorTimers, Timeout, TimerRef};
+use crate::call::reply::Reply;
+use crate::hosting::effects::{Effects, Scheduled, note_scheduled};
+use crate::hosting::gate::Gate;
+use crate::hosting::handoff::{Busy, HandOnError, Handoff};
+use crate::links::signal::Signal;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
-use crate::proto::bonds::Bonds;
+use crate::proto::links::Bonds;
 use crate::reason::ExitReason;
+use crate::spawn::{Spawn, Spawning};
 
 /// The context of a running actor, through which it spawns, links, monitors, sets timers, runs tasks and stops.
 ///

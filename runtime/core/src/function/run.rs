@@ -8,24 +8,24 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
+use crate::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
+use crate::codec::fingerprint::Checks;
+use crate::codec::round_trip;
+use crate::diagnostics::problems::OpenCall;
 use crate::error::CallError;
 use crate::function::RemoteFunction;
 use crate::function::error::RunError;
 use crate::function::running::{self, FunctionArgs, RunReply, Running};
 use crate::identity::NodeId;
-use crate::life::spawn::Spawn;
-use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
-use crate::node::problems::OpenCall;
 use crate::panics::send_answer;
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::decoding::{self, Source};
-use crate::remote::fingerprint::Checks;
+use crate::remote::join_all::together;
 use crate::remote::on::On;
-use crate::remote::round_trip;
-use crate::remote::slots::{ReplySlot, SlotGuard};
-use crate::remote::together::together;
+use crate::remote::pending_requests::{ReplySlot, SlotGuard};
 use crate::remote::wire::{Header, RunRequest};
+use crate::spawn::Spawn;
 
 impl On {
     /// Calls a function on the selected node (RPC). Optionally set a `timeout`, and then await the result.

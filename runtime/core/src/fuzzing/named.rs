@@ -3,8 +3,8 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::remote::envelope::Envelope;
-use crate::remote::wire::{self, by_name, named};
+use crate::codec::envelope::Envelope;
+use crate::codec::{self, by_name, named};
 
 /// Whether a `T` reads every part of an encoded value.
 #[must_use]
@@ -20,7 +20,7 @@ pub fn marked<T: Serialize + DeserializeOwned>(value: &T) -> Option<Vec<u8>> {
 
 /// Decodes an argument that may be marked, and advances past it.
 pub fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Option<T> {
-    wire::take_argument(bytes).ok()
+    codec::take_argument(bytes).ok()
 }
 
 /// Encodes one argument of an evolving message.

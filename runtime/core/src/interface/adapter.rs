@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use super::{Implements, Referent};
 use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, ActorRecord};
+use crate::call::full_mailbox::Pushing;
+use crate::call::reply::{AnyReply, ReplyTo};
+use crate::call::tracking::{Recorded, Tracking};
+use crate::codec::Encoding;
+use crate::codec::envelope::Envelope;
+use crate::diagnostics::trace::TraceContext;
 use crate::error::CastError;
-use crate::life::cell::{ActorCell, ActorRecord};
-use crate::message::call::pushing::Pushing;
-use crate::message::call::tracking::{Recorded, Tracking};
+use crate::mailbox::{AnyMailbox, Refused};
 use crate::message::erased::{self, AnyMessage, Typed, other_type};
-use crate::message::mailbox::{AnyMailbox, Refused};
-use crate::message::reply::{AnyReply, ReplyTo};
-use crate::message::trace::TraceContext;
-use crate::remote::envelope::Envelope;
-use crate::remote::wire::Encoding;
 
 /// In these methods, `message` is a [`Typed`] message of the proxy, and `wrapped` is one of the implementer.
 pub(crate) trait Adapter: Sync {

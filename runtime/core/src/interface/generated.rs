@@ -7,9 +7,9 @@ pub use super::table::Implementation;
 use super::{Implements, Referent};
 use crate::actor::context::Cx;
 use crate::actor::{Actor, Outcome, Result};
-use crate::message::mailbox::Overflow;
-use crate::message::reply::{Encode, Reply};
-use crate::message::stream::ItemStream;
+use crate::call::reply::{Encode, Reply};
+use crate::call::stream::ItemStream;
+use crate::mailbox::Overflow;
 
 /// The wire name of an interface, or the empty string if it has none.
 pub trait Named {

@@ -9,9 +9,9 @@ use std::marker::PhantomData;
 use super::adapter::{Adapter, AdapterOf};
 use super::{Implements, Referent};
 use crate::actor::Actor;
-use crate::life::arrival::Cast;
-use crate::life::core::Core;
+use crate::actor::lifecycle::Core;
 use crate::message::erased::{ActorType, RemoteMethods};
+use crate::remote::delivery::Cast;
 use crate::remote::evolving::Resolved;
 
 /// One interface of one actor type.

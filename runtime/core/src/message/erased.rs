@@ -7,22 +7,22 @@
 
 use std::any::{Any, TypeId};
 
+use crate::actor::cell::{ActorCell, ActorRecord, type_name};
 use crate::actor::{Actor, Method};
+use crate::call::reply::{AnyReply, ReplyTo};
+use crate::call::tracking::CalledMethod;
+use crate::codec::envelope::Envelope;
+use crate::codec::fingerprint::Checks;
+use crate::codec::{self, Encoding, MethodId};
+use crate::diagnostics::timings::TypeTimings;
+use crate::diagnostics::trace::TraceContext;
 use crate::error::{CallError, CastError};
 use crate::interface::table::Implementation;
-use crate::life::cell::{ActorCell, ActorRecord, type_name};
-use crate::message::call::tracking::CalledMethod;
-use crate::message::mailbox::{AnyQueue, Item, Overflow, Refused};
-use crate::message::queue::Queue;
-use crate::message::reply::{AnyReply, ReplyTo};
-use crate::message::trace::TraceContext;
+use crate::mailbox::queue::Queue;
+use crate::mailbox::{AnyQueue, Item, Overflow, Refused};
 use crate::node::Node;
-use crate::node::timings::TypeTimings;
-use crate::remote::envelope::Envelope;
 use crate::remote::evolving::{self, Reader};
-use crate::remote::fingerprint::Checks;
 use crate::remote::peer::Peer;
-use crate::remote::wire::{self, Encoding, MethodId};
 
 /// The constants and functions of an [`Actor`] that the runtime needs.
 pub(crate) struct ActorType {
@@ -369,7 +369,7 @@ impl dyn AnyMessage {
     /// Encodes the arguments into an envelope of their own.
     pub(crate) fn encode_alone(&self, encoding: Encoding) -> Result<Envelope, CastError> {
         let mut out = Envelope::default();
-        match wire::encoded(|| self.encode(encoding, &mut out)) {
+        match codec::encoded(|| self.encode(encoding, &mut out)) {
             Ok(()) => Ok(out),
             Err(error) => Err(CastError::BadMessage(out.take_refusal(&error))),
         }

@@ -8,21 +8,21 @@ use std::task::Poll;
 use tokio::task::coop::consume_budget;
 
 use crate::actor::Actor;
+use crate::actor::cell::{ActorRecord, AnyCell};
+use crate::call::Call;
+use crate::call::reply::Reply;
+use crate::call::tracking::CalledMethod;
+use crate::diagnostics::awaiting::{Awaited, Callee, Waiting, WakeBy};
+use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
-use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
-use crate::life::cell::{ActorRecord, AnyCell};
-use crate::life::hosting::is_thread_killed;
-use crate::message::call::Call;
-use crate::message::call::tracking::CalledMethod;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
-use crate::message::reply::Reply;
-use crate::node::problems::Loss;
 use crate::pid::{AnyPid, Locality, Pid};
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::{BoxFuture, LaneKey};
-use crate::remote::pause::ReceiverKey;
 use crate::remote::send_options::SendOptions;
 use crate::remote::sender::current_actor;
 use crate::remote::wire::Header;
+use crate::scheduling::task_or_thread::is_thread_killed;
 
 /// The text of the error for a cast that would wait for its own sender.
 const WAITS_FOR_ITSELF: &str = "an actor cannot wait for room in its own mailbox, because it handles one message at a \

@@ -8,26 +8,26 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::actor::Actor;
-use crate::bond::signal::Signal;
+use crate::actor::cell::{ActorCell, AnyCell};
+use crate::actor::lifecycle::{Core, ExitCleanup};
+use crate::actor::message_loop::ActorTask;
+use crate::actor::start_and_exit::ExitReporter;
+use crate::diagnostics::awaiting::{self, Observed};
+use crate::diagnostics::problems::{Loss, Problem};
+use crate::diagnostics::trace;
 use crate::error::SpawnError;
-use crate::life::actor_task::ActorTask;
-use crate::life::awaiting::{self, Observed};
-use crate::life::cell::{ActorCell, AnyCell};
-use crate::life::core::{Core, ExitCleanup};
-use crate::life::ending::ExitReporter;
-use crate::life::handoff::Handoff;
-use crate::life::hosting;
-use crate::life::spawn::Options;
-use crate::life::spawn_reply::{SpawnReceiver, SpawnReply};
-use crate::message::trace;
-use crate::node::problems::{Loss, Problem};
+use crate::hosting::handoff::Handoff;
+use crate::links::signal::Signal;
 use crate::panics::discard;
 use crate::pid::AnyPid;
-use crate::proto::bonds::ExitNotifications;
+use crate::proto::links::ExitNotifications;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::sender::{self, AsActor};
 use crate::remote::wire::Header;
+use crate::scheduling::task_or_thread;
+use crate::spawn::Options;
+use crate::spawn::outcome::{SpawnReceiver, SpawnReply};
 
 /// The state of an actor when [`Node::start_actor`] returns.
 pub(crate) struct Started<A: Actor> {
@@ -166,11 +166,11 @@ impl Node {
         let is_threadless =
             platform.simulator().is_some() || on_service_thread && platform.has_paused_clock();
         let switch = if on_thread && !is_threadless {
-            hosting::host_on_thread(platform.runtime(), core.type_name(), task)
+            task_or_thread::host_on_thread(platform.runtime(), core.type_name(), task)
         } else if on_service_thread {
-            Ok(hosting::host(&self.service_platform(), core.type_name(), task))
+            Ok(task_or_thread::host(&self.service_platform(), core.type_name(), task))
         } else {
-            Ok(hosting::host(platform, core.type_name(), task))
+            Ok(task_or_thread::host(platform, core.type_name(), task))
         };
         match switch {
             Ok(switch) => core.set_kill_switch(switch),
@@ -312,7 +312,7 @@ impl Node {
 /// Reports the messages that an exited actor had accepted, and had not begun to handle.
 ///
 /// They are found by subtraction, so it does not matter where they were dropped. A keyed actor or a singleton has passed
-/// them to its [backlog](crate::life::backlog), which reports its own losses.
+/// them to its [backlog](crate::hosting::backlog), which reports its own losses.
 fn report_discarded(cell: &dyn AnyCell, count: u64, reason: &ExitReason) {
     if count > 0 && cell.core().handoff().is_none() {
         cell.report_loss(Loss::Discarded, count, &format_args!("exit reason: {reason}"));

@@ -6,12 +6,12 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::actor::Actor;
-use crate::actor::info::{Event, Info};
-use crate::bond::monitor::Monitor;
-use crate::bond::signal::Signal;
-use crate::life::cell::AnyCell;
-use crate::life::draining::SKIP_PENDING_REPLIES;
-use crate::message::trace::CapturedTrace;
+use crate::actor::cell::AnyCell;
+use crate::actor::events::{Event, Info};
+use crate::diagnostics::trace::CapturedTrace;
+use crate::drain::SKIP_PENDING_REPLIES;
+use crate::links::monitor::Monitor;
+use crate::links::signal::Signal;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::actor::info::NodeEvent;
+use crate::actor::events::NodeEvent;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::pid::AnyPid;

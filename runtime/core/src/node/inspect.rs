@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::actor::cell::AnyCell;
+use crate::diagnostics::activity::Activity;
+use crate::diagnostics::awaiting::{Callee, Wait};
 use crate::identity::NodeId;
-use crate::life::activity::Activity;
-use crate::life::awaiting::{Callee, Wait};
-use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
 
@@ -240,7 +240,7 @@ impl Node {
     /// The supervisors that have no supervisor: the roots of this node's supervision trees.
     #[must_use]
     pub fn supervision_roots(&self) -> Vec<AnyPid> {
-        let supervisor = crate::life::cell::type_name::<crate::supervisor::Supervisor>();
+        let supervisor = crate::actor::cell::type_name::<crate::supervisor::Supervisor>();
         let roots = self
             .cells(|cell| !cell.core().is_supervised() && cell.core().type_name() == supervisor);
         roots.into_iter().map(|cell| cell.core().pid().clone()).collect()

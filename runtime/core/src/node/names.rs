@@ -32,7 +32,7 @@ pub enum RegisterError {
 pub(crate) struct NameTable {
     pids: DashMap<String, AnyPid, foldhash::fast::RandomState>,
     held: Mutex<OrdMap<u64, OrdSet<String>>>,
-    pub(super) changes: tokio::sync::Notify,
+    pub(crate) changes: tokio::sync::Notify,
 }
 
 impl NameTable {

@@ -9,25 +9,25 @@ use tokio::sync::watch;
 
 use super::{Node, NodeInner, Table};
 use crate::actor::{Remote, Spawnable};
+use crate::diagnostics::counters::Counters;
+use crate::diagnostics::journal::Journal;
+use crate::diagnostics::problems::Problems;
+use crate::diagnostics::timings::Timings;
 use crate::function::RemoteFunction;
 use crate::identity::{NodeId, NodeInstance};
-use crate::node::counters::Counters;
-use crate::node::journal::Journal;
 use crate::node::names::NameTable;
-use crate::node::others::PEERS_PRUNE_MIN;
+use crate::node::peers::PEERS_PRUNE_MIN;
 use crate::node::per_thread::{NodeHandle, Padded, PerThread};
-use crate::node::phases::Progress;
-use crate::node::problems::Problems;
-use crate::node::requests::Requests;
 use crate::node::resources::Resources;
+use crate::node::shutdown::phases::Progress;
+use crate::node::shutdown::request_streams::Requests;
 use crate::node::timers::Timers;
-use crate::node::timings::Timings;
 use crate::node::types::{DuplicateType, TypeTable};
 use crate::node::waiters::Waiters;
 use crate::platform::Platform;
+use crate::remote::idle_sessions::Needs;
 use crate::remote::interface::Interface;
 use crate::remote::limits::PeerLimits;
-use crate::remote::needs::Needs;
 use crate::remote::peer::Peer;
 
 /// The parts of a node before it starts.

@@ -78,7 +78,7 @@ pub(crate) struct NodeHandle {
 }
 
 impl NodeHandle {
-    pub(super) fn new(inner: NodeInner) -> Self {
+    pub(crate) fn new(inner: NodeInner) -> Self {
         Self { inner: Arc::new(inner), original: None }
     }
 }

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use super::Node;
 use crate::error::SpawnError;
+use crate::hosting::handoff::Handoff;
 use crate::identity::NodeInstance;
-use crate::life::handoff::Handoff;
-use crate::life::spawn::Options;
-use crate::life::spawn::names::ClusterName;
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::dead_letters::Recipient;
 use crate::routing::locator::{Locator, Namespace};
+use crate::spawn::Options;
+use crate::spawn::names::ClusterName;
 use crate::supervisor::unless_run_elsewhere;
 
 fn no_registry(node: &Node) -> String {

@@ -26,7 +26,7 @@ pub struct NotProvided {
 }
 
 impl Resources {
-    pub(super) fn insert<T: Send + Sync + 'static>(&mut self, value: T) {
+    pub(crate) fn insert<T: Send + Sync + 'static>(&mut self, value: T) {
         let resource = Resource { type_name: type_name::<T>(), value: Box::new(value) };
         self.0.insert(TypeId::of::<T>(), resource);
     }

@@ -1,5 +1,12 @@
 //! Shutting a node down, gracefully or with a deadline.
 
+pub(crate) mod drain;
+mod dropped_runtime;
+pub(crate) mod phases;
+pub(crate) mod request_streams;
+mod schedule;
+mod stopping_peers;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,15 +14,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Node;
-use super::phases::Phase;
-use crate::life::cell::AnyCell;
-use crate::life::core::Core;
-use crate::life::quiet::{Members, busy_types};
+use crate::actor::cell::AnyCell;
+use crate::actor::lifecycle::Core;
+use crate::drain::quiescence::{Members, busy_types};
 use crate::ordered::OrdMap;
 use crate::proto::stop::Input;
 use crate::proto::supervision;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
+use phases::Phase;
 
 /// How long actors without a supervisor may take to stop, when the node shuts down or their parent exits.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -241,7 +248,7 @@ impl Node {
         supervisors_exited.await;
     }
 
-    pub(super) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
+    pub(crate) fn actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.cells(|cell| cell.is_actor())
     }
 }

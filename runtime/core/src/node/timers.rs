@@ -27,9 +27,9 @@ use waits::{SWEEP, Waits};
 pub(crate) use wheel::TimerKey;
 use wheel::Wheel;
 
-use crate::actor::timing::{self, TimerRef};
-use crate::life::awaiting;
-use crate::life::cell::AnyCell;
+use crate::actor::cell::AnyCell;
+use crate::actor::timers::{self, TimerRef};
+use crate::diagnostics::awaiting;
 use crate::node::Node;
 use crate::node::per_thread::NodeHandle;
 use crate::panics::{discard, wake};
@@ -171,7 +171,7 @@ async fn drive(shared: Arc<Shared>) {
         for (fired, ring) in due.into_iter().enumerate() {
             match ring {
                 TimerAction::Wake(waker) => wake(waker),
-                TimerAction::Timer(cell, timer) => timing::ring(&*cell, timer),
+                TimerAction::Timer(cell, timer) => timers::ring(&*cell, timer),
                 TimerAction::Run(act) => act(),
             }
             if fired % FIRED_PER_YIELD == FIRED_PER_YIELD - 1 {

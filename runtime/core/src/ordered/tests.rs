@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::chunks::CHUNK_LEN_MAX;
 use super::{OrdMap, OrdSet};
-use crate::remote::fingerprint::method_key;
+use crate::codec::fingerprint::method_key;
 
 const STEPS: u64 = if cfg!(starlings_long) { 500_000 } else { 12_000 };
 

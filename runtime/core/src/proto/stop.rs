@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(crate) use hold::TimerHold;
 pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
 
-use crate::message::call::CALL_TIMEOUT_DEFAULT;
+use crate::call::CALL_TIMEOUT_DEFAULT;
 
 /// The limits of a node's shutdown. No input makes any of them later.
 #[derive(Debug, Default, Clone, Copy)]

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 
-use crate::life::arrival::Cast;
-use crate::message::trace;
+use crate::codec::Check;
+use crate::diagnostics::trace;
 use crate::remote::answer::WakeBatch;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::{self, Decoding};
+use crate::remote::delivery::Cast;
 use crate::remote::ingress::{ProtocolViolation, SessionIngress};
-use crate::remote::pause::ReceiverKey;
-use crate::remote::wire::{self, Check, Header};
+use crate::remote::wire::{self, Header};
 
 impl SessionIngress {
     /// Delivers one envelope to its receiver: see [`Batch::deliver_all`].

@@ -22,10 +22,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use crate::codec::envelope::Envelope;
 use crate::escaped::Escaped;
 use crate::identity::{NodeId, NodeIdError, NodeInstance};
 use crate::reason::DownReason;
-use crate::remote::envelope::Envelope;
 
 /// A boxed future that is `Send`, as returned by the methods of object-safe traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -13,15 +13,16 @@ use bytes::Bytes;
 use postcard::Error;
 
 use crate::actor::{Remote, Wire};
-use crate::life::arrival::Cast;
+use crate::codec::envelope::Envelope;
+use crate::codec::fingerprint::{Checks, Positional};
+use crate::codec::{self, Check, Encoding, MethodId, MethodKey, MethodRef, by_name};
 use crate::message::erased::{AnyMessage, RemoteMethods};
 use crate::node::Node;
 use crate::node::types::PeerSchemas;
 use crate::remote::decoding::decoding_peer;
-use crate::remote::envelope::Envelope;
-use crate::remote::fingerprint::{Checks, Positional};
+use crate::remote::delivery::Cast;
 use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::wire::{self, Check, Encoding, Header, MethodId, MethodKey, MethodRef, by_name};
+use crate::remote::wire::{self, Header};
 
 /// The size in bytes above which a message gets no positional copy. The copy could make it exceed a limit, of which the
 /// lowest is that of a handoff, 8 MiB.
@@ -134,8 +135,8 @@ pub(super) fn append_copy(
     let Some(method) = method.filter(|_| out.len() <= COPIED_BYTES_MAX) else { return Ok(()) };
 
     let mut copy = Envelope::default();
-    wire::append(&(method.key, method.check().0), copy.end())?;
-    if wire::encoded(|| arguments(&mut copy)).is_err() {
+    codec::append(&(method.key, method.check().0), copy.end())?;
+    if codec::encoded(|| arguments(&mut copy)).is_err() {
         return Ok(());
     }
     by_name::append_copy(&Vec::from(copy), out)
@@ -143,7 +144,7 @@ pub(super) fn append_copy(
 
 fn find_copy(named: &[u8]) -> Option<Cast<'_>> {
     let mut payload = by_name::find_copy(named)?;
-    let (key, check): (MethodKey, &[u8]) = wire::take_fixed(&mut payload).ok()?;
+    let (key, check): (MethodKey, &[u8]) = codec::take_fixed(&mut payload).ok()?;
     Some(Cast { key, check: Check(check), payload })
 }
 

@@ -7,36 +7,37 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use crate::bond::signal::Signal;
+use crate::actor::cell::AnyCell;
+use crate::call::Failed;
+use crate::call::reply::RemoteCall;
+use crate::codec::envelope::Envelope;
+use crate::codec::{self, Check, MethodKey, MethodRef};
+use crate::diagnostics::problems::Problem;
 use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
 use crate::function::registered;
 use crate::identity::NodeInstance;
-use crate::life::arrival::Cast;
-use crate::life::cell::AnyCell;
-use crate::life::spawn::Options;
-use crate::life::spawn::encoded::start_encoded;
-use crate::life::spawn::names::SpawnNames;
-use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
-use crate::message::call::Failed;
-use crate::message::reply::RemoteCall;
+use crate::links::signal::Signal;
 use crate::node::Node;
-use crate::node::phases::Phase;
-use crate::node::problems::Problem;
+use crate::node::shutdown::phases::Phase;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::proto::supervision::Shutdown;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
-use crate::remote::envelope::Envelope;
+use crate::remote::delivery::Cast;
 use crate::remote::limits::is_too_many_bonds;
-use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
-use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef, SpawnRequest};
+use crate::remote::wire::{CallRef, Header, SpawnRequest};
 use crate::routing::returns::ReturnAddress;
+use crate::spawn::Options;
+use crate::spawn::encoded::start_encoded;
+use crate::spawn::names::SpawnNames;
+use crate::spawn::outcome::{Answer, RemoteSpawner, SpawnReply};
 use crate::supervisor::report_drained;
 
 /// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
@@ -99,7 +100,7 @@ impl Ingress {
 
     fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();
-        if let Err(error) = wire::append(greeting, &mut bytes) {
+        if let Err(error) = codec::append(greeting, &mut bytes) {
             crate::report_error!(self.node, Problem::error("GreetingNotEncoded", "handshake", &error),
                 "cannot encode the list of actor types for the handshake", node = %self.node.name(), %error);
         }
@@ -529,7 +530,7 @@ impl SessionIngress {
 
     fn on_where_is(&self, call: CallRef, name: &str) {
         let found = self.node.whereis(name).map(|pid| pid.serial());
-        let mut payload = |out: &mut Envelope| wire::append(&found, out.end());
+        let mut payload = |out: &mut Envelope| codec::append(&found, out.end());
         let header = Header::Reply { call };
         let _ = self.peer.answer(LaneKey::of_sender(), &header, &mut payload);
     }

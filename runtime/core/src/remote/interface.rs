@@ -3,12 +3,12 @@
 use std::any::type_name;
 
 use crate::actor::{Remote, Spawnable, Wire};
+use crate::codec::fingerprint::{Checks, Positional, Signature};
+use crate::codec::{Check, MethodKey};
 use crate::function::RemoteFunction;
 use crate::interface::table::Implementation;
 use crate::message::erased::RemoteMethods;
 use crate::node::types::init_of;
-use crate::remote::fingerprint::{Checks, Positional, Signature};
-use crate::remote::wire::{Check, MethodKey};
 
 /// An actor type, a trait or a function, as other nodes see it.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::actor::Actor;
-use crate::message::reply::Reply;
+use crate::call::reply::Reply;
 use crate::node::Node;
 use crate::remote::decoding::{Origin, Source, decode_from};
 

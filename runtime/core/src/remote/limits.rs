@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::diagnostics::problems::Problem;
 use crate::node::Node;
-use crate::node::problems::Problem;
 use crate::reason::ExitReason;
 use crate::remote::peer::Peer;
 

@@ -7,26 +7,27 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use crate::actor::{Remote, Wire};
+use crate::call::CALL_TIMEOUT_MAX;
+use crate::codec::MethodId;
+use crate::codec::envelope::Envelope;
+use crate::codec::fingerprint::Checks;
+use crate::codec::{self, Check, Encoding, MethodKey};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
-use crate::life::arrival::Cast;
-use crate::message::call::CALL_TIMEOUT_MAX;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::carrier::Urgency;
 use crate::remote::decoding::Source;
-use crate::remote::envelope::Envelope;
+use crate::remote::delivery::Cast;
 use crate::remote::evolving::{Reader, append_copy};
-use crate::remote::fingerprint::Checks;
-use crate::remote::pause::ReceiverKey;
+use crate::remote::pending_requests::ReplySlot;
 use crate::remote::reserved_refs::Detector;
 use crate::remote::send_options::SendOptions;
-use crate::remote::slots::ReplySlot;
-use crate::remote::wire::MethodId;
-use crate::remote::wire::{self, Check, Encoding, Header, MethodKey};
+use crate::remote::wire::Header;
 
 /// Asks a node which actor holds a name. This has no timeout of its own.
 pub(crate) async fn whereis(
@@ -56,7 +57,7 @@ struct SerialSlot(oneshot::Sender<Result<Option<u64>, CallError>>);
 impl ReplySlot for SerialSlot {
     fn fill(self: Box<Self>, _: Source<'_>, answer: Result<&[u8], CallError>) -> Option<Waker> {
         let serial = answer.and_then(|bytes| {
-            wire::decode(bytes).map_err(|error| CallError::BadMessage(error.to_string()))
+            codec::decode(bytes).map_err(|error| CallError::BadMessage(error.to_string()))
         });
         send_answer(self.0, serial);
         None

@@ -5,16 +5,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::actor::Actor;
+use crate::call::{CALL_TIMEOUT_MAX, Call};
 use crate::error::CallError;
 use crate::identity::NodeId;
-use crate::message::call::{CALL_TIMEOUT_MAX, Call};
 use crate::message::erased::ActorType;
 use crate::node::Node;
 use crate::pid::Pid;
 use crate::remote::carrier::{BoxFuture, LaneKey};
+use crate::remote::join_all::together;
 use crate::remote::lookup;
 use crate::remote::on::On;
-use crate::remote::together::together;
 
 impl On {
     /// Finds the actor that has a local name on the selected node, and returns it as a `Pid<A>`.

@@ -1,15 +1,15 @@
 //! Selecting a node, in order to spawn actors on it or find them by their local names.
 
 use crate::actor::{Remote, Spawnable};
+use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
-use crate::life::spawn::Spawn;
-use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::carrier::Urgency;
 use crate::remote::lookup::{self, Purpose};
+use crate::spawn::Spawn;
 
 /// A selected node, on which you can spawn actors, find them and call functions. [`Node::on`] returns it.
 #[derive(Debug, Clone)]

@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use crate::codec::MethodKey;
+use crate::diagnostics::problems::Loss;
 use crate::error::{CallError, CastError};
-use crate::node::problems::Loss;
 use crate::panics::wake;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::{LaneKey, OutletError};
 use crate::remote::decoding::Source;
-use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Accepted, Peer};
 use crate::remote::reserved_refs::refusal;
 use crate::remote::route::{Deferred, KEPT_ENVELOPE_BYTES_MAX, Route, State};
 use crate::remote::send_options::{Class, SendOptions, Timeout};
 use crate::remote::send_queue::Entry;
-use crate::remote::wire::{CallRef, MethodKey};
+use crate::remote::wire::CallRef;
 
 impl Peer {
     /// Queues an envelope unless the session accepts it after all, and dials if that is necessary and allowed.

@@ -5,11 +5,12 @@
 
 use std::cell::Cell;
 
+use crate::codec::Refused;
+use crate::codec::envelope::Envelope;
 use crate::error::CastError;
 use crate::node::Node;
-use crate::remote::envelope::Envelope;
 use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::wire::{Header, Refused};
+use crate::remote::wire::Header;
 
 /// The beginning of all reserved scopes.
 const RESERVED: &[u8] = b"starlings.ref.";

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::codec::envelope::Envelope;
 use crate::message::erased::ActorType;
 use crate::remote::carrier::LaneKey;
-use crate::remote::envelope::Envelope;
 use crate::remote::wire::CallRef;
 
 #[derive(Debug, Clone, Copy)]

@@ -163,8 +163,8 @@ impl NumberedSenders {
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
         HAS_NUMBERS.set(true);
-        crate::node::timings::restart_draws();
-        crate::life::turn::restart();
+        crate::diagnostics::timings::restart_draws();
+        crate::scheduling::time_slice::restart();
         Self(PhantomData)
     }
 

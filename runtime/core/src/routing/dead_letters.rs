@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
+use crate::diagnostics::problems::Loss;
 use crate::escaped::Escaped;
 use crate::node::Node;
-use crate::node::problems::Loss;
 
 /// How many dead letters a subscriber may fall behind before it misses some.
 const UNREAD_MAX: usize = 4096;

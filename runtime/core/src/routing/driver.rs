@@ -17,11 +17,11 @@ use super::first::first;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
 use super::pool::Offer;
 use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
+use crate::diagnostics::problems::Problem;
 use crate::escaped::Escaped;
-use crate::node::problems::Problem;
-use crate::node::requests::NODE_TASK;
+use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::proto::routing::Step;
-use crate::remote::pause::ReceiverKey;
+use crate::remote::backpressure::ReceiverKey;
 
 /// How long to pause after a host has refused to start an instance. It equals the time for which a host keeps refusing
 /// after a failed start.

@@ -13,12 +13,12 @@ use super::returns::Receipt;
 use super::router::{Instance, Router, Unsent};
 use super::wait_clock::Stamp;
 use crate::error::CastError;
+use crate::mailbox::Fill;
 use crate::message::erased::AnyMessage;
-use crate::message::mailbox::Fill;
 use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
-use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
 /// What the router of a group keeps instead of one current instance.

@@ -26,22 +26,22 @@ use super::reference::Target;
 use super::relay::HostRequest;
 use super::router::{Instance, Mode, Router};
 use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, ActorRecord};
 use crate::actor::context::Continuation;
+use crate::actor::lifecycle::Core;
+use crate::call::no_deadline::{DropWatch, NO_DEADLINE};
+use crate::call::reply::{Reply, ReturnSlot};
+use crate::call::tracking::{CalledMethod, Failure, may_answer_later};
+use crate::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
+use crate::diagnostics::awaiting::{Awaited, Callee, Waiting};
+use crate::diagnostics::timings::Sample;
 use crate::error::CallError;
 use crate::interface::adapter::Adapter;
-use crate::life::arrival::NO_SUCH_METHOD;
-use crate::life::awaiting::{Awaited, Callee, Waiting};
-use crate::life::cell::{ActorCell, ActorRecord};
-use crate::life::core::Core;
-use crate::message::call::no_deadline::{DropWatch, NO_DEADLINE};
-use crate::message::call::tracking::{CalledMethod, Failure, may_answer_later};
-use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::erased::{ActorType, AnyMessage, Typed};
-use crate::message::reply::{Reply, ReturnSlot};
-use crate::node::timings::Sample;
 use crate::pid::AnyPid;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::{BoxFuture, LaneKey};
-use crate::remote::pause::ReceiverKey;
+use crate::remote::delivery::NO_SUCH_METHOD;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
 /// over from one that has failed.

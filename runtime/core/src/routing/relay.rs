@@ -13,20 +13,20 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
-use crate::life::arrival::Cast;
-use crate::message::call::tracking::{CalledMethod, Recorded, Tracking};
-use crate::message::call::{DecodeReply, PendingCall};
+use crate::call::reply::Reply;
+use crate::call::tracking::{CalledMethod, Recorded, Tracking};
+use crate::call::{DecodeReply, PendingCall};
+use crate::codec::{Check, Encoding, MethodId, MethodKey};
 use crate::message::erased::{AnyMessage, Typed};
-use crate::message::reply::Reply;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
+use crate::remote::delivery::Cast;
 use crate::remote::evolving::Reader;
-use crate::remote::pause::ReceiverKey;
 use crate::remote::reserved_refs::Detector;
 use crate::remote::route::copied;
-use crate::remote::wire::{Check, Encoding, MethodId, MethodKey};
 
 /// The largest call that is relayed. Larger calls take the ordinary path, so that they are not copied, and do not fill
 /// the host's mailbox.

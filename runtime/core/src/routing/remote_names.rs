@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::node::names::NAME_BYTES_MAX;
 use crate::ordered::OrdMap;
 use crate::remote::carrier::LaneKey;
-use crate::remote::needs::Hold;
+use crate::remote::idle_sessions::Hold;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 

@@ -21,17 +21,18 @@ use tokio::sync::oneshot;
 
 use super::address::Routing;
 use super::wait_clock::Stamp;
+use crate::codec::{MethodId, MethodKey};
 use crate::error::{CallError, CastError};
-use crate::life::arrival::Cast;
 use crate::node::Node;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::pause::ReceiverKey;
+use crate::remote::delivery::Cast;
 use crate::remote::peer::{Peer, PutPayload};
+use crate::remote::pending_requests::ReplySlot;
 use crate::remote::route::copied;
 use crate::remote::send_options::SendOptions;
-use crate::remote::slots::ReplySlot;
-use crate::remote::wire::{CallRef, Header, MethodId, MethodKey};
+use crate::remote::wire::{CallRef, Header};
 
 /// Where a cast goes if the actor's mailbox is closed. It is sent in headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

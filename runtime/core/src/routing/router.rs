@@ -27,27 +27,27 @@ use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
 use super::wait_clock::{Stamp, WaitClock};
 use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::call::tracking::CalledMethod;
+use crate::codec::{Check, Encoding, MethodKey};
+use crate::diagnostics::awaiting::Callee;
+use crate::diagnostics::problems::Loss;
+use crate::diagnostics::trace::CapturedTrace;
 use crate::error::CastError;
-use crate::life::arrival::{Cast, decode_cast};
-use crate::life::awaiting::Callee;
-use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
-use crate::life::hosting::is_thread_killed;
-use crate::message::call::tracking::CalledMethod;
+use crate::mailbox::{Fill, Overflow, Refused};
 use crate::message::erased::{ActorType, AnyMessage};
-use crate::message::mailbox::{Fill, Overflow, Refused};
 use crate::message::sending::wait_for_room;
-use crate::message::trace::CapturedTrace;
 use crate::node::Node;
-use crate::node::problems::Loss;
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::routing::Route;
 use crate::remote::carrier::LaneKey;
+use crate::remote::delivery::{Cast, decode_cast};
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
 use crate::remote::send_options::SendOptions;
 use crate::remote::sender::current_actor;
-use crate::remote::wire::{Check, Encoding, MethodKey};
+use crate::scheduling::task_or_thread::is_thread_killed;
 
 pub(crate) struct Router {
     pub(super) context: Arc<Context>,

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use super::error::RefError;
 use super::router::{Instance, Router};
 use crate::actor::Actor;
-use crate::life::arrival::Cast;
 use crate::message::erased::ActorType;
 use crate::pid::Pid;
+use crate::remote::delivery::Cast;
 
 /// The types whose messages the shared routers of a namespace may hold. Each interface comes before its implementers.
 #[derive(Default)]

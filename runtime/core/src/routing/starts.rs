@@ -13,14 +13,14 @@ use std::task::Waker;
 use tokio::sync::oneshot;
 
 use super::router::Instance;
+use crate::actor::cell::AnyCell;
 use crate::error::CallError;
-use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::panics::send_answer;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
-use crate::remote::slots::ReplySlot;
+use crate::remote::pending_requests::ReplySlot;
 use crate::remote::wire::{CallRef, Header};
 
 /// Receives the answer to [`Header::AwaitStart`].

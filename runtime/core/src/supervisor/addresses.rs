@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use super::branch::Branch;
 use super::child::ChildSpec;
 use super::is_supervisor;
-use crate::life::core::Core;
+use crate::actor::lifecycle::Core;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::proto::supervision::ChildKey;

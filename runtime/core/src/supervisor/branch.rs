@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::addresses::Addresses;
 use super::reports::Reports;
-use crate::life::core::Core;
+use crate::actor::lifecycle::Core;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;

@@ -7,18 +7,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::handover::LentSlot;
 use super::placement::Placement;
+use super::restart_state::LentSlot;
+use crate::actor::cell::type_name;
 use crate::actor::{Actor, Spawnable};
-use crate::diagnostics::CloneAndSync;
+use crate::compile_errors::CloneAndSync;
+use crate::diagnostics::awaiting::AwaitedChild;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::lazy::LazyBox;
-use crate::life::awaiting::AwaitedChild;
-use crate::life::cell::type_name;
-use crate::life::spawn::encoded::EncodedArgs;
-use crate::life::spawn::names::{ClusterName, SpawnNames};
-use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
 use crate::node::Node;
 use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
@@ -27,6 +24,9 @@ use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::local::{ChildInstance, ChildReporter};
 use crate::routing::reference::{Ref, Referable};
+use crate::spawn::encoded::EncodedArgs;
+use crate::spawn::names::{ClusterName, SpawnNames};
+use crate::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
 
 /// How long a child may take to stop by default. Source: OTP.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);

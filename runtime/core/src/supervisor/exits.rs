@@ -2,10 +2,10 @@
 
 use tokio::time::Instant;
 
-use super::performing::record_in_journal;
+use super::driver::record_in_journal;
 use super::{Supervisor, owner};
 use crate::actor::context::Cx;
-use crate::node::problems::Problem;
+use crate::diagnostics::problems::Problem;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, ChildStatus, Input, Restart};
 use crate::reason::ExitReason;

@@ -11,8 +11,8 @@
 use super::branch::Branch;
 use super::{Supervisor, is_supervisor};
 use crate::actor::context::Cx;
+use crate::actor::lifecycle::Core;
 use crate::error::SpawnError;
-use crate::life::core::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Restart, Sight, Standing, TURN, Turns};

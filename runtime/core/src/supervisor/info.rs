@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Supervisor;
-use super::adopted::ChildRecord;
+use super::child_record::ChildRecord;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, ChildSelector, ChildStatus};
 

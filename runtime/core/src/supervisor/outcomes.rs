@@ -1,11 +1,11 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
-use super::adopted::RemoteInstance;
-use super::performing::record_in_journal;
+use super::child_record::RemoteInstance;
+use super::driver::record_in_journal;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
+use crate::diagnostics::problems::Problem;
 use crate::error::SpawnError;
-use crate::node::problems::Problem;
 use crate::proto::supervision::{ChildKey, ChildStatus, Input};
 
 /// A failed start that an operator should know of.

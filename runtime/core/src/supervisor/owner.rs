@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{PendingReply, Supervisor, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
-use crate::message::reply::Reply;
+use crate::call::reply::Reply;
 use crate::pid::Pid;
 use crate::proto::supervision::{ChildError, ChildSelector, Intensity, Request, SpecError};
 use crate::reason::ExitReason;

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::send_event;
-use crate::actor::info::Info;
+use crate::actor::events::Info;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{Notify, mpsc};
 
 use super::*;
-use crate::bond::signal::Signal;
+use crate::links::signal::Signal;
 use crate::node::Node;
 use crate::pid::Pid;
 use crate::supervisor::child::{ChildSpec, spec};

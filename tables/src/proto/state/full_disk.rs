@@ -8,11 +8,11 @@ use std::sync::Arc;
 use starlings_runtime::NodeId;
 
 use super::State;
-use crate::catalog::{LIVES, STATES};
 use crate::proto::roster::ROSTER;
 use crate::proto::rows::Rows;
 use crate::proto::wire::{COMMAND_OP, Command, Transaction};
 use crate::proto::{Content, View};
+use crate::table::catalog::{LIVES, STATES};
 
 impl State {
     /// Notes whether this node's disk is full. The next step tells the other nodes.

@@ -8,7 +8,6 @@ use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeInstance;
 
 use super::{Outbox, State};
-use crate::catalog::has_durable_rows;
 use crate::proto::log::Outgoing;
 use crate::proto::persistence::Incoming;
 use crate::proto::replica::Replica;
@@ -16,6 +15,7 @@ use crate::proto::store::Snapshot;
 use crate::proto::wire::{
     Body, FRAGMENT, GUEST, Group, HELLO, Hello, HelloTail, MEMBER, MemberId, ROWS_OP, Route,
 };
+use crate::table::catalog::has_durable_rows;
 
 impl State {
     pub(super) fn on_received(

@@ -5,7 +5,6 @@ use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;
-use crate::catalog::{DURABLE_META, HAS_ROWS, IS_NEW};
 use crate::proto::Save;
 use crate::proto::row::Row;
 use crate::proto::store::Snapshot;
@@ -13,6 +12,7 @@ use crate::proto::wire::{
     Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, HelloFlags, MEMBER, OP_MAX,
     Position, Route, Write,
 };
+use crate::table::catalog::{DURABLE_META, HAS_ROWS, IS_NEW};
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
 

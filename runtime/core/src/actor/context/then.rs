@@ -5,14 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::Cx;
-use crate::actor::info::Info;
+use crate::actor::cell::AnyCell;
+use crate::actor::events::Info;
 use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
-use crate::life::cell::AnyCell;
-use crate::life::draining::PendingReplies;
-use crate::life::handoff::Busy;
-use crate::life::watch::Incoming;
-use crate::message::trace::CapturedTrace;
+use crate::diagnostics::trace::CapturedTrace;
+use crate::drain::PendingReplies;
+use crate::drain::work_tracking::Incoming;
+use crate::hosting::handoff::Busy;
 use crate::panics::caught;
 use crate::remote::sender::current_actor;
 

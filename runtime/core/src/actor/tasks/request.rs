@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 
 use super::{Finished, TaskDone, TaskRef};
 use crate::actor::Actor;
-use crate::actor::info::Info;
+use crate::actor::cell::AnyCell;
+use crate::actor::events::Info;
 use crate::error::SpawnError;
-use crate::life::cell::AnyCell;
-use crate::life::spawn_reply::PendingChild;
 use crate::pid::{AnyPid, Pid};
+use crate::spawn::outcome::PendingChild;
 
 /// Ensures that only one reply is sent: either when the child starts or when the task finishes, whichever comes first.
 #[derive(Debug, Clone)]

@@ -17,9 +17,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{StreamMarker, TaskDone, TaskRef, Tasks};
-use crate::actor::info::Info;
-use crate::life::cell::AnyCell;
-use crate::life::watch::Incoming;
+use crate::actor::cell::AnyCell;
+use crate::actor::events::Info;
+use crate::drain::work_tracking::Incoming;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::panics::catch_panic;

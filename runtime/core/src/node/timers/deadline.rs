@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::waits::{Caller, WAIT_MIN};
 use super::{TimerAction, TimerKey, Timers, saturating_add};
-use crate::life::awaiting::{Note, Wait};
+use crate::diagnostics::awaiting::{Note, Wait};
 use crate::node::Node;
 
 /// A deadline may fire late by its timeout divided by this number, and by at most 64 ms. The slack lets consecutive

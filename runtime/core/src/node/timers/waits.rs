@@ -11,7 +11,7 @@ use std::time::Duration;
 use slab::Slab;
 use tokio::time::Instant;
 
-use crate::life::awaiting::{self, Note};
+use crate::diagnostics::awaiting::{self, Note};
 
 /// The time between two sweeps.
 pub(super) const SWEEP: Duration = Duration::from_millis(64);

@@ -11,11 +11,11 @@ use std::time::Duration;
 use pin_project_lite::pin_project;
 use tokio::time::sleep;
 
+use crate::actor::cell::AnyCell;
 use crate::actor::context::Continuation;
+use crate::actor::lifecycle::Core;
+use crate::drain::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::error::CallError;
-use crate::life::cell::AnyCell;
-use crate::life::core::Core;
-use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::{AnyCall, attempt};
-use crate::life::awaiting::{Awaited, Waiting};
+use crate::diagnostics::awaiting::{Awaited, Waiting};
 use crate::remote::sender::current_actor;
 use crate::routing::error::RefError;
 use crate::routing::locator::Retry;

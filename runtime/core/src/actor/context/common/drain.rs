@@ -1,16 +1,16 @@
-//! An actor's part in a [drain](crate::life::draining): which of its work counts, and when it may exit.
+//! An actor's part in a [drain](crate::drain): which of its work counts, and when it may exit.
 
 use std::sync::{Arc, Weak};
 
 use super::Common;
-use crate::actor::info::Info;
-use crate::actor::timing::ActorTimers;
-use crate::life::activity::Activity;
-use crate::life::cell::ActorRecord;
-use crate::life::core::Core;
-use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
-use crate::life::handoff::Handoff;
-use crate::life::quiet::Scope;
+use crate::actor::cell::ActorRecord;
+use crate::actor::events::Info;
+use crate::actor::lifecycle::Core;
+use crate::actor::timers::ActorTimers;
+use crate::diagnostics::activity::Activity;
+use crate::drain::quiescence::Scope;
+use crate::drain::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
+use crate::hosting::handoff::Handoff;
 use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
@@ -40,7 +40,7 @@ impl Common {
         (owed.calls.has_any() || has_streams) && self.has_tasks_or_timers()
     }
 
-    /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
+    /// Consumes the events of [`draining`](crate::drain), and returns any other event.
     pub(super) fn consume_drain_event(
         &mut self,
         cell: &dyn ActorRecord,

@@ -7,13 +7,14 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 
 use super::*;
+use crate::codec::envelope::Envelope;
+use crate::codec::fingerprint::{Shape, method_key, method_key_of, shape};
+use crate::codec::round_trip::RoundTrip;
+use crate::codec::{append_tail, decode, skip_tails, tail_key, take_fixed, take_tail};
 use crate::identity::NodeId;
 use crate::node::types::Schemas;
 use crate::pid::AnyPid;
 use crate::reason::DownReason;
-use crate::remote::envelope::Envelope;
-use crate::remote::fingerprint::{Shape, method_key, method_key_of, shape};
-use crate::remote::round_trip::RoundTrip;
 
 const NODE: [u8; 4] = [3, b'b', b'@', b'h'];
 

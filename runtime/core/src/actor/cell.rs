@@ -1,0 +1,227 @@
+//! The record of one actor, shared by its pids, its task and its node.
+//!
+//! [`Core`] is the part that does not depend on the actor's type, and [`ActorCell`] adds the typed mailbox. The pid
+//! table stores the record as an [`AnyCell`]. The record outlives the actor for as long as any of its pids exists.
+
+mod actor;
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use actor::{ActorCell, ActorRecord, Unhandled, type_name};
+
+use crate::actor::events::Info;
+use crate::actor::lifecycle::Core;
+use crate::call::reply::RemoteCall;
+use crate::diagnostics::activity::Activity;
+use crate::diagnostics::problems::Loss;
+use crate::links::signal::Signal;
+use crate::mailbox::{Fill, Verdict};
+use crate::node::Node;
+use crate::proto::links::{Bonds, Effect};
+use crate::reason::ExitReason;
+use crate::remote::backpressure::ReceiverKey;
+use crate::remote::decoding::Source;
+use crate::remote::delivery::Cast;
+use crate::remote::limits::too_many_bonds;
+use crate::remote::peer::Peer;
+
+/// The record of an actor or of another kind of endpoint.
+pub(crate) trait AnyCell: Any + Send + Sync + fmt::Debug {
+    fn core(&self) -> &Core;
+
+    /// Decodes and enqueues an encoded call from another node; a refusal is answered through `back`.
+    fn deliver_call(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        cast: Cast<'_>,
+        back: Arc<RemoteCall>,
+    ) -> Verdict;
+
+    /// Decodes and enqueues casts from another node, in order. Casts that do not decode are counted and
+    /// dropped.
+    fn deliver_casts(&self, source: Source<'_>, to: ReceiverKey, casts: &[Cast<'_>]) -> Verdict;
+
+    /// Like [`AnyCell::deliver_casts`] for one cast, but returns `None` if the mailbox is closed.
+    fn deliver_returnable(&self, _: Source<'_>, _: ReceiverKey, _: Cast<'_>) -> Option<Verdict> {
+        None
+    }
+
+    /// Counts inherited casts towards the capacity of the mailbox.
+    fn note_inherited(&self, _: u64) {}
+
+    /// Tells a peer to pause sending to this receiver. Called after the mailbox has returned [`Verdict::Pause`].
+    fn tell_pause(&self, _: &Arc<Peer>, _: ReceiverKey) {}
+
+    /// Decodes and enqueues a cast that is addressed to many actors on this node. If the cast does not decode or the
+    /// mailbox is full, the cast is counted and dropped.
+    fn deliver_broadcast(&self, source: Source<'_>, cast: Cast<'_>);
+
+    fn push_info(&self, info: Info);
+
+    /// See [`Node::notify_lazily`].
+    fn push_info_lazily(&self, info: Info, _is_urgent: &dyn Fn() -> bool) {
+        self.push_info(info);
+    }
+
+    /// Enqueues an event that the actor did not ask for. If the queue is too long, counts and drops the event, and
+    /// returns `false`.
+    fn push_unasked(&self, info: Info) -> bool {
+        self.push_info(info);
+        true
+    }
+
+    /// Whether [`AnyCell::push_unasked`] would accept an event.
+    fn has_room(&self) -> bool {
+        true
+    }
+
+    fn stop(&self, reason: ExitReason);
+
+    /// Stops accepting messages, and asks the actor to stop when it has finished the work that it has already accepted.
+    fn drain(&self, reason: ExitReason);
+
+    /// Drains a keyed or named actor for a successor. It [settles](crate::drain) if it may owe replies.
+    fn hand_over(&self, _terminate_time: Duration) {
+        self.drain(ExitReason::Shutdown);
+    }
+
+    /// Whether this is an actor rather than another kind of endpoint.
+    fn is_actor(&self) -> bool {
+        true
+    }
+
+    /// What the actor is doing. `None` for other kinds of endpoint.
+    fn activity(&self) -> Option<&Activity> {
+        None
+    }
+
+    /// Closes the mailbox. The casts of a keyed or named actor go to its backlog, and other messages are dropped.
+    /// Returns how many accepted messages the actor has not begun.
+    fn close_mailbox(&self) -> u64;
+
+    /// Closes the mailbox, and fails the calls in it, so that their callers can retry with a successor.
+    fn reject_queued(&self) {}
+
+    /// Returns how full the mailbox is.
+    fn fill(&self) -> Fill;
+
+    /// `None` for other kinds of endpoint.
+    fn into_record(self: Arc<Self>) -> Option<Arc<dyn ActorRecord>> {
+        None
+    }
+}
+
+impl dyn AnyCell {
+    /// Reports messages to this actor that will not be handled.
+    #[cold]
+    pub(crate) fn report_loss(&self, loss: Loss, count: u64, why: &dyn fmt::Display) {
+        let core = self.core();
+        if let Some(node) = core.pid().home().owner() {
+            let problem = loss.problem(core.type_name(), why).of(core.pid()).times(count);
+            node.report_problem(
+                problem.internal_if(self.activity().is_some_and(Activity::is_built_in)),
+            );
+        }
+    }
+
+    /// Handles a signal that has arrived at `node`.
+    pub(crate) fn on_signal(&self, node: &Node, signal: Signal) {
+        match signal {
+            Signal::Stop { reason } => self.stop(reason),
+            Signal::Drain { reason } => self.drain(reason),
+            Signal::Kill => self.core().kill(ExitReason::Killed),
+            Signal::Link { .. }
+            | Signal::Unlink { .. }
+            | Signal::UnlinkAck { .. }
+            | Signal::Exit { .. }
+            | Signal::Monitor { .. }
+            | Signal::Demonitor { .. }
+            | Signal::Down { .. } => self.on_bond_signal(node, signal),
+        }
+    }
+
+    fn on_bond_signal(&self, node: &Node, signal: Signal) {
+        let core = self.core();
+        let ends_with_node = matches!(&signal, Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason));
+        let mut signal = Some(signal);
+        let handle = |bonds: &mut Bonds| match signal
+            .take()
+            .map(|signal| bonds.handle(core.pid(), signal))
+        {
+            Some(Effect::Answer(to, answer)) => (Effect::Nothing, Some((to, answer))),
+            effect => (effect.unwrap_or(Effect::Nothing), None),
+        };
+        match (core.change_links(node, handle), signal) {
+            // To this actor's supervisor, a node that shuts down is the same as a lost one.
+            (Ok(Effect::Ends(_)), _) if ends_with_node => core.kill(ExitReason::NoConnection),
+            (Ok(effect), _) => self.act(node, effect),
+            // The actor has exited. The sender gets the same answer as from a pid that never existed, but only after
+            // the actor has released everything that it held.
+            (Err(_), Some(signal)) => {
+                let node = node.clone();
+                let pid = core.pid().clone();
+                let answer = move |_: &ExitReason| node.bounce(&pid, signal, ExitReason::NoProc);
+                core.on_end(Box::new(answer), Box::new(|| false));
+            }
+            (Err(_), None) => {}
+        }
+    }
+
+    /// Performs the effect of a change to the actor's bonds.
+    pub(crate) fn act(&self, node: &Node, effect: Effect) {
+        match effect {
+            Effect::Nothing => {}
+            Effect::Ends(reason) => {
+                if reason == ExitReason::Shutdown {
+                    crate::supervisor::report_interrupted(self.core());
+                }
+                self.core().kill(reason);
+            }
+            Effect::LinkEnded(exit) => {
+                if self.core().parent() == Some(&exit.exit.pid) {
+                    node.on_orphaned(self.core());
+                }
+                self.push_info(Info::new(exit));
+            }
+            Effect::Exit(exit) => {
+                self.push_unasked(Info::new(exit));
+            }
+            Effect::Down(down) => self.push_info(Info::down(down)),
+            Effect::Answer(to, signal) => node.signal_by(self.core().lane(), &to, signal),
+            Effect::Bonded(other) => node.bond(self.core().pid(), &other),
+            Effect::Refused(signal) => self.refuse_bond(node, signal),
+        }
+    }
+
+    fn refuse_bond(&self, node: &Node, signal: Signal) {
+        let Some((to, answer)) = signal.bounced(self.core().pid(), too_many_bonds()) else {
+            return;
+        };
+        to.home().note_over_limit(node, "bonds");
+        node.signal_by(self.core().lane(), &to, answer);
+    }
+
+    /// Fires the links and monitors that depended on the session with `peer`, which was lost in `epoch`.
+    pub(crate) fn on_loss(&self, node: &Node, peer: &Peer, epoch: u64, reason: &ExitReason) {
+        let core = self.core();
+        let lose = |bonds: &mut Bonds| {
+            let loss = bonds.lose(peer.instance(), epoch, reason);
+            // This runs under the lock of the bonds, as it does in `Node::bond`.
+            if loss.is_last {
+                peer.unbond(core.pid().serial());
+            }
+            loss
+        };
+        let Ok(loss) = core.with_bonds(lose) else { return };
+        if let Some(monitors) = loss.monitors {
+            self.push_info(Info::new(monitors));
+        }
+        for effect in loss.links {
+            self.act(node, effect);
+        }
+    }
+}

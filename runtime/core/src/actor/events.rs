@@ -1,0 +1,267 @@
+//! Events that an actor receives in addition to its messages: downs, trapped exits, node events, and events from the
+//! node's services (groups, names and caches).
+
+use std::any::Any;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::actor::tasks::TaskDone;
+use crate::diagnostics::trace::TraceContext;
+use crate::identity::{NodeId, NodeInstance};
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::reason::{DownReason, ExitReason};
+
+const LOG_TARGET: &str = "starlings_runtime::actor::info";
+
+/// Identifies one monitor. It is unique on the node that created the monitor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct MonitorRef(pub u64);
+
+impl fmt::Display for MonitorRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "#{}", self.0)
+    }
+}
+
+/// The event that reports that a monitored actor has exited, or that its node was lost. It is sent once for each
+/// monitor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Down {
+    /// The monitor that fired. It is removed with this event.
+    pub monitor: MonitorRef,
+    /// The monitored actor.
+    pub pid: AnyPid,
+    /// The actor's exit reason. It is `NoProc` if the actor had exited before it was monitored, and `NoConnection` if
+    /// its node was lost.
+    pub reason: ExitReason,
+}
+
+/// The event that reports an exit signal: a linked actor has exited, or the signal was sent explicitly. Only actors
+/// that trap exits receive this event.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Exit {
+    /// The actor that exited, or that sent the exit signal.
+    pub pid: AnyPid,
+    /// The exit reason.
+    pub reason: ExitReason,
+    /// `true` if the signal came through a link, and `false` if it was sent with `exit`.
+    pub linked: bool,
+}
+
+/// The event that reports that another node has connected or disconnected.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeEvent {
+    /// A session with another node was established. This event arrives before any signal from that node.
+    Up {
+        /// The other node.
+        peer: NodeInstance,
+        /// Whether either node is hidden, in which case `nodes()` does not list the peer.
+        hidden: bool,
+    },
+    /// The session with another node has ended. This event arrives after all signals from that node.
+    Down {
+        /// The other node.
+        peer: NodeInstance,
+        /// Whether either node was hidden.
+        hidden: bool,
+        /// Why the session ended.
+        reason: DownReason,
+    },
+}
+
+impl NodeEvent {
+    /// The name of the other node.
+    #[must_use]
+    pub fn node(&self) -> &NodeId {
+        match self {
+            Self::Up { peer, .. } | Self::Down { peer, .. } => &peer.node,
+        }
+    }
+}
+
+/// An event of any type, as an actor receives it. An `#[info]` method handles the events that have the type of its
+/// argument.
+pub struct Info(Box<Inner>);
+
+/// The content of an [`Info`]. It is boxed because events share the mailbox with messages, which are often small.
+struct Inner {
+    content: Content,
+    /// The trace context of the message whose handler caused this event, if traces are enabled.
+    follows: Option<Box<TraceContext>>,
+    concern: Option<Concern>,
+}
+
+/// Why a warning is logged if the actor has no handler for an event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Concern {
+    Failure,
+    /// All items of a stream have one type, so one warning covers them.
+    FirstItem,
+    EndOfStream,
+}
+
+enum Content {
+    /// Stored without a box of its own, because it is by far the most frequent event, and arrives in bursts.
+    Down(Down),
+    Other(Box<dyn Event>),
+}
+
+/// A value that can be sent to an actor as an event. Every `Debug + Send + 'static` type implements this trait.
+pub trait Event: Any + Send + fmt::Debug {
+    #[doc(hidden)]
+    fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
+
+    #[doc(hidden)]
+    fn type_name(&self) -> &'static str;
+}
+
+impl<T: Any + Send + fmt::Debug> Event for T {
+    fn into_any(self: Box<Self>) -> Box<dyn Any + Send> {
+        self
+    }
+
+    fn type_name(&self) -> &'static str {
+        std::any::type_name::<T>()
+    }
+}
+
+impl Info {
+    /// Returns the name of the event's type, for logging an event without revealing its content.
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        self.event().type_name()
+    }
+
+    /// Wraps an event.
+    pub fn new(event: impl Event) -> Self {
+        Self::of(Content::Other(Box::new(event)))
+    }
+
+    /// Wraps an event that reports a failure.
+    pub(crate) fn failure(event: impl Event) -> Self {
+        let mut info = Self::new(event);
+        info.0.concern = Some(Concern::Failure);
+        info
+    }
+
+    /// Wraps an item of a stream.
+    #[cfg(feature = "streams")]
+    pub(crate) fn item(item: impl Event, is_first: bool) -> Self {
+        let mut info = Self::new(item);
+        info.0.concern = is_first.then_some(Concern::FirstItem);
+        info
+    }
+
+    /// Wraps the end of a stream.
+    #[cfg(feature = "streams")]
+    pub(crate) fn end_of_stream(done: TaskDone<()>) -> Self {
+        let concern = if done.result.is_ok() { Concern::EndOfStream } else { Concern::Failure };
+        let mut info = Self::new(done);
+        info.0.concern = Some(concern);
+        info
+    }
+
+    fn of(content: Content) -> Self {
+        let follows = TraceContext::current().map(Box::new);
+        Self(Box::new(Inner { content, follows, concern: None }))
+    }
+
+    /// Whether the event reports the failure of something on which the actor relies.
+    pub(crate) fn reports_failure(&self) -> bool {
+        let reason = match &self.0.content {
+            Content::Down(down) => Some(&down.reason),
+            Content::Other(_) => self.get::<Exit>().map(|exit| &exit.reason),
+        };
+        let is_bad = |reason| !matches!(reason, &ExitReason::Normal | &ExitReason::Shutdown);
+        self.0.concern == Some(Concern::Failure) || reason.is_some_and(is_bad)
+    }
+
+    /// Returns the trace context of the message whose handler caused this event, if it is known.
+    pub(crate) fn follows(&self) -> Option<TraceContext> {
+        self.0.follows.as_deref().copied()
+    }
+
+    fn event(&self) -> &dyn Event {
+        match &self.0.content {
+            Content::Down(down) => down,
+            Content::Other(event) => &**event,
+        }
+    }
+
+    /// Wraps a `Down`, which needs no box of its own.
+    pub(crate) fn down(down: Down) -> Self {
+        Self::of(Content::Down(down))
+    }
+
+    /// Extracts the event, if it is a `T`.
+    ///
+    /// # Errors
+    /// Returns `self` unchanged if the event has another type.
+    pub fn downcast<T: Event>(self) -> Result<T, Self> {
+        if !self.is::<T>() {
+            return Err(self);
+        }
+        let event = match self.0.content {
+            Content::Down(down) => {
+                let mut down = Some(down);
+                let mut event = None::<T>;
+                let same: &mut dyn Any = &mut event;
+                if let Some(same) = same.downcast_mut() {
+                    std::mem::swap(&mut down, same);
+                }
+                event
+            }
+            Content::Other(event) => event.into_any().downcast().ok().map(|event| *event),
+        };
+        match event {
+            Some(event) => Ok(event),
+            None => unreachable!("the type was looked at"),
+        }
+    }
+
+    /// Whether the event is a `T`.
+    #[must_use]
+    pub fn is<T: Event>(&self) -> bool {
+        let event: &dyn Any = self.event();
+        event.is::<T>()
+    }
+
+    /// Returns a reference to the event, if it is a `T`.
+    #[must_use]
+    pub fn get<T: Event>(&self) -> Option<&T> {
+        let event: &dyn Any = self.event();
+        event.downcast_ref()
+    }
+}
+
+impl fmt::Debug for Info {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.event().fmt(f)
+    }
+}
+
+/// Logs an event for which the actor has no handler. An event that reports a failure is logged as a warning, because
+/// the actor will not notice that failure. So are the first item and the end of a stream.
+/// The macro calls this if no `#[info]` method takes the event.
+#[doc(hidden)]
+pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
+    log_unhandled(node, pid, info);
+}
+
+fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
+    // Subscriptions end when their node stops.
+    let expects_ends = node.is_leaving() || node.is_closing();
+    let node = node.name();
+    let event = info.type_name();
+    if info.reports_failure() {
+        tracing::warn!(target: LOG_TARGET, %node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
+    } else if info.0.concern == Some(Concern::FirstItem) {
+        tracing::warn!(target: LOG_TARGET, %node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
+    } else if info.0.concern == Some(Concern::EndOfStream) && !expects_ends {
+        tracing::warn!(target: LOG_TARGET, %node, %pid, "a stream has ended, and its actor keeps running without it: add an #[info] method for `TaskDone<()>`, which may call `cx.stop` or open the stream again");
+    } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
+        tracing::debug!(target: LOG_TARGET, %node, %pid, event, "no handler for this event");
+    }
+}

@@ -1,0 +1,223 @@
+//! Reports whether an actor has started, and later its exit.
+
+use std::future::{Future, Pending, pending, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use crate::actor::cell::AnyCell;
+use crate::actor::lifecycle::StartWait;
+use crate::diagnostics::deadlocks;
+use crate::error::SpawnError;
+use crate::node::Node;
+use crate::node::timers::Timed;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+use crate::remote::limits::{ACTOR, Permit};
+use crate::spawn::SPAWN_TIMEOUT_DEFAULT;
+use crate::spawn::outcome::{Answer, SpawnReceiver, SpawnReply};
+
+/// The error for the spawner of an actor that failed to start, and the actor's exit reason.
+pub(crate) type FailedStart = (SpawnError, ExitReason);
+
+/// Reports an actor's start or failure to start, and its exit. If this is dropped before it has reported an exit, the
+/// actor's task was killed.
+pub(crate) struct ExitReporter {
+    pub(crate) node: Node,
+    pub(crate) cell: Arc<dyn AnyCell>,
+    spawn_reply: Option<SpawnReply>,
+    /// Counts the actor towards the limit of the peer that spawned it.
+    permit: Permit<ACTOR>,
+    is_reported: bool,
+}
+
+impl ExitReporter {
+    pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
+        let permit = match &mut spawn_reply.answer {
+            Answer::Returned | Answer::Nobody | Answer::Local(_) | Answer::Host(_) => {
+                Permit::default()
+            }
+            Answer::Remote(asker) => std::mem::take(&mut asker.permit),
+        };
+        Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_reported: false }
+    }
+
+    /// See [`SpawnReply::defer`]. Also returns `None` if the actor has already started.
+    pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
+        self.spawn_reply.as_mut()?.defer()
+    }
+
+    /// Waits for `init`. Returns `None` if its timeout expires, or if the spawner gives up.
+    ///
+    /// If `is_sync`, the first poll either finishes `init` or only begins the wait for a handoff, so the clock is read only
+    /// after that poll. Any other `init` may use up part of its timeout in its first poll.
+    pub(crate) async fn wait_for<T>(
+        &mut self,
+        mut init: impl Future<Output = T> + Unpin,
+        is_sync: bool,
+    ) -> Option<T> {
+        let mut timeout = if is_sync { None } else { Some(self.timeout()) };
+        poll_fn(|task| match Pin::new(&mut init).poll(task) {
+            Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
+            Poll::Pending => {
+                let timeout = timeout.get_or_insert_with(|| self.timeout());
+                self.poll_timeout_or_given_up(timeout, task).map(|()| None)
+            }
+        })
+        .await
+    }
+
+    fn timeout(&self) -> Timed<Pending<()>> {
+        let within = self.spawn_reply.as_ref().map_or(SPAWN_TIMEOUT_DEFAULT, |b| b.options.timeout);
+        self.node.timeout_from_now(within, pending())
+    }
+
+    fn poll_timeout_or_given_up(
+        &mut self,
+        timeout: &mut Timed<Pending<()>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        if Pin::new(&mut *timeout).poll(cx).is_ready() {
+            if !self.cell.core().take_start_wait() {
+                return Poll::Ready(());
+            }
+            *timeout = self.timeout();
+            cx.waker().wake_by_ref();
+        }
+        self.poll_given_up(cx)
+    }
+
+    /// Returns `Ready` when a spawner on this node has given up.
+    fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match &mut self.spawn_reply {
+            Some(spawn_reply) => spawn_reply.poll_given_up(cx),
+            None => Poll::Pending,
+        }
+    }
+
+    /// Completes the start: joins the process groups, and answers the spawner. On an error, the spawn has
+    /// failed.
+    pub(crate) fn complete_start(&mut self) -> Result<(), SpawnError> {
+        if self.spawn_reply.take_if(|it| it.needs_no_answer()).is_some() {
+            self.cell.core().note_started();
+            return Ok(());
+        }
+        for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
+            self.node.join(group, self.cell.core().pid())?;
+        }
+        self.cell.core().note_started();
+        if let Some(spawn_reply) = self.spawn_reply.take() {
+            spawn_reply.succeed(&self.node, &*self.cell);
+        }
+        Ok(())
+    }
+
+    /// Reports that the start has failed. The spawner is answered once the actor is completely torn down. Returns the
+    /// channel for that answer, if the spawner did not have one yet.
+    pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
+        let error = deadlocks::explain(&*self.cell, error);
+        let later = self.defer();
+        if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
+            self.cell.reject_queued();
+        }
+        let reason =
+            self.spawn_reply.as_ref().and_then(|it| it.exit_reason(&error)).unwrap_or(reason);
+        self.report_once(reason, Some(error));
+        later
+    }
+
+    /// Reports the exit of an actor that has started.
+    pub(crate) fn end(&mut self, reason: ExitReason) {
+        // As in `report_once`, the permit is released before anybody can see the exit.
+        drop(std::mem::take(&mut self.permit));
+        if matches!(reason, ExitReason::Normal) && self.node.tear_down_if_plain(&*self.cell) {
+            self.is_reported = true;
+            self.node.counters().note_exited();
+        } else {
+            self.report_once(reason, None);
+        }
+    }
+
+    /// Reports the exit once, and only after the actor's tasks, and the children that exit with it, have stopped.
+    fn report_once(&mut self, reason: ExitReason, error: Option<SpawnError>) {
+        if std::mem::replace(&mut self.is_reported, true) {
+            return;
+        }
+        // Release the permit first, so that a peer which has seen the exit can spawn another actor.
+        drop(std::mem::take(&mut self.permit));
+        let spawner = self.spawn_reply.take().map(|spawn_reply| (spawn_reply, error));
+        if !self.cell.core().must_delay_exit(&reason) {
+            return report(&self.node, &*self.cell, reason, spawner);
+        }
+        let node = self.node.clone();
+        let cell = Arc::clone(&self.cell);
+        let notifier = ExitNotifier { node, cell, reason, spawner };
+        self.node.run(async move {
+            if let Some(mut stopped) = notifier.cell.core().take_stopping_tasks() {
+                stopped.recv().await;
+            }
+            notifier.node.linger(&*notifier.cell).await;
+            drop(notifier);
+        });
+    }
+}
+
+/// While this exists, the `init` of an actor does not time out on its node.
+#[derive(Debug)]
+pub struct QueuedStart(Arc<dyn AnyCell>);
+
+impl Node {
+    /// Records that a local actor is waiting in a queue that makes progress. If the actor is starting, it gets at least
+    /// its whole timeout after the result is dropped. A burst of starts therefore takes longer instead of failing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart> {
+        let cell = self.cell_of(pid)?;
+        cell.core().set_start_wait(StartWait::Queued);
+        Some(QueuedStart(cell))
+    }
+}
+
+impl Drop for QueuedStart {
+    fn drop(&mut self) {
+        self.0.core().set_start_wait(StartWait::Over);
+    }
+}
+
+impl Drop for ExitReporter {
+    #[inline]
+    fn drop(&mut self) {
+        if !self.is_reported {
+            self.report_once(ExitReason::Killed, None);
+        }
+    }
+}
+
+/// Reports an actor's exit when it is dropped, so that the exit is reported even if the runtime shuts down.
+struct ExitNotifier {
+    node: Node,
+    cell: Arc<dyn AnyCell>,
+    reason: ExitReason,
+    spawner: Option<Spawner>,
+}
+
+impl Drop for ExitNotifier {
+    fn drop(&mut self) {
+        let reason = std::mem::replace(&mut self.reason, ExitReason::Normal);
+        report(&self.node, &*self.cell, reason, self.spawner.take());
+    }
+}
+
+/// The spawner that is still waiting because the start has failed, and the error to send to it.
+type Spawner = (SpawnReply, Option<SpawnError>);
+
+fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<Spawner>) {
+    crate::supervisor::settle_finish(cell.core(), &reason, spawner.is_none());
+    if node.tear_down(cell, cell.core().lane(), reason) {
+        node.counters().note_exited();
+    }
+    if let Some((spawn_reply, error)) = spawner {
+        let ended = || cell.core().ended().unwrap_or(ExitReason::Killed);
+        spawn_reply.fail(error.unwrap_or_else(|| SpawnError::InitFailed(ended())));
+    }
+}

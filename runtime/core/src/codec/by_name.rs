@@ -1,0 +1,197 @@
+//! Arguments and replies that travel in the [named encoding](super::named) of stored values.
+//!
+//! - A *marked* value is one that postcard cannot carry. It stands where its postcard form would, as [`MARK`] followed by a
+//!   byte string. Its method keeps its key.
+//! - An *evolving* message is one of an actor with `evolve`. It is a list of [`Evolving`] values in any order.
+//!
+//! The marker is part of the payload. A flag in the header would be lost, because payloads are also stored and passed
+//! on without their header.
+//!
+//! The marker is too long for a varint, so only raw bytes and floats can begin like it; a value that does is marked
+//! too. The sender refuses a value that would not survive the named encoding either, and a marked value for a peer
+//! whose greeting lacks `.named-values`.
+
+use std::borrow::Cow;
+
+use postcard::Error;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::tails::take_fixed;
+use super::{Form, NAMED_FORM, Refused, append, decode_kept, form, named};
+use crate::codec::envelope::Envelope;
+use crate::codec::parameters::ArgumentMatch;
+use crate::codec::round_trip::have_same_bytes;
+use crate::remote::decoding::explained;
+
+/// Begins a marked value. It is too long for any varint, so only raw bytes and floats can begin like this in postcard. A
+/// value that does is sent as a marked one.
+const MARK: &[u8; 20] =
+    b"\xC1\xF7\x9E\xB3\xD8\x85\xEA\xA6\xFC\x91\xCD\xB9\x8B\xE4\xAF\xD2\x97\xF1\xBE\x83";
+
+/// The form of the entry that holds the positional copy of an evolving message. Its name is empty, so no argument matches.
+const COPY_FORM: Form = u64::from_le_bytes(*b"position");
+
+/// MessagePack's `nil`, from which a missing argument is read.
+const NIL: &[u8] = &[0xC0];
+
+#[inline]
+pub(crate) fn is_marked(bytes: &[u8]) -> bool {
+    bytes.starts_with(MARK)
+}
+
+/// Appends a marked value. `refused` says why postcard cannot carry it.
+#[cold]
+pub(crate) fn append_marked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    refused: Option<Refused>,
+    out: &mut Vec<u8>,
+) -> Result<(), Refused> {
+    let reread = |bytes: &[u8]| named::encode_unchecked(&named::decode::<T>(bytes)?);
+    append_verified(named::encode(value), reread, refused, out)
+}
+
+/// Decodes a value, and encodes it again.
+type Reread = fn(&[u8]) -> Result<Vec<u8>, String>;
+
+fn append_verified(
+    encoded: Result<named::Named, String>,
+    reread: Reread,
+    refused: Option<Refused>,
+    out: &mut Vec<u8>,
+) -> Result<(), Refused> {
+    let verified = encoded.and_then(|named::Named { bytes, loses_some }| {
+        if loses_some {
+            Err("a `Some(None)` or `Some(())` in it would be read as `None`".to_owned())
+        } else if have_same_bytes(&bytes, &reread(&bytes)?) {
+            Ok(bytes)
+        } else {
+            Err("it would be read as a different value".to_owned())
+        }
+    });
+    match (verified, refused) {
+        (Ok(bytes), _) => {
+            out.extend(MARK);
+            Ok(append(Bytes::new(&bytes), out)?)
+        }
+        (Err(why), Some(refused)) => Err(Refused::new(format_args!(
+            "{refused}; sending it with field names fails too: {why}"
+        ))),
+        (Err(why), None) => Err(Refused::new(why)),
+    }
+}
+
+/// Decodes a value that may be marked, and advances past it.
+#[inline]
+pub(crate) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, Error> {
+    if is_marked(bytes) { take_marked(bytes) } else { take_fixed(bytes) }
+}
+
+#[cold]
+fn take_marked<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, Error> {
+    // A value without bytes, such as `()`, leaves the mark to the next one.
+    take_fixed(&mut &[][..])
+        .or_else(|_| named::decode(take_marked_bytes(bytes)?).map_err(explained))
+}
+
+fn take_marked_bytes<'a>(bytes: &mut &'a [u8]) -> Result<&'a Bytes, Error> {
+    *bytes = bytes.get(MARK.len()..).unwrap_or_default();
+    take_fixed(bytes)
+}
+
+/// One argument of an evolving message. A reply or an item of a stream is one such value, with an empty name.
+#[derive(Serialize, Deserialize)]
+struct Evolving<'a> {
+    name: &'a str,
+    /// [`NAMED_FORM`], unless the value has a `Some(None)` or `Some(())`, which the named encoding would read as `None`.
+    form: Form,
+    #[serde(borrow)]
+    value: &'a Bytes,
+}
+
+pub(crate) fn append_evolving<T: Serialize>(
+    name: &str,
+    value: &T,
+    out: &mut Envelope,
+) -> Result<(), Error> {
+    let encoded = named::encode(value).and_then(|named| match named.loses_some {
+        false => Ok((named.bytes, NAMED_FORM)),
+        true => form::encode(value).map(|positional| (positional.bytes, positional.strict_form)),
+    });
+    let (bytes, form) = encoded.map_err(|why| out.refuse(Refused::new(why)))?;
+    append(&Evolving { name, form, value: Bytes::new(&bytes) }, out.end())
+}
+
+pub(crate) fn append_copy(copy: &[u8], out: &mut Envelope) -> Result<(), Error> {
+    append(&Evolving { name: "", form: COPY_FORM, value: Bytes::new(copy) }, out.end())
+}
+
+/// Returns the positional copy, if the bytes are an evolving message that has one.
+pub(crate) fn find_copy(mut bytes: &[u8]) -> Option<&[u8]> {
+    loop {
+        let Evolving { name, form, value } = take_fixed(&mut bytes).ok()?;
+        if name.is_empty() {
+            return (form == COPY_FORM && bytes.is_empty()).then_some(value);
+        }
+    }
+}
+
+/// Decodes the next value of an evolving message, whatever its name, and advances past it.
+pub(crate) fn take_evolving<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, Error> {
+    let Evolving { form, value, .. } = take_fixed(bytes)?;
+    decode_kept(value, form).map_err(explained)
+}
+
+/// Decodes the argument of an evolving message that has this name. If the sender has none, returns `default`, or else the
+/// `None` of an `Option`.
+pub(crate) fn find_evolving<T: DeserializeOwned>(
+    wanted: &str,
+    mut bytes: &[u8],
+    default: Option<fn() -> T>,
+) -> Result<T, Error> {
+    while !bytes.is_empty() {
+        let Evolving { name, form, value } = take_fixed(&mut bytes)?;
+        if name == wanted {
+            return decode_kept(value, form).map_err(|why| explained(format!("`{name}`: {why}")));
+        }
+    }
+    let found = default.map(|default| default()).or_else(|| named::decode(NIL).ok());
+    found.ok_or_else(|| explained(format!("the sender's build has no argument `{wanted}`")))
+}
+
+/// Gives the stored arguments of a durable actor's method the names of the parameters that [match](ArgumentMatch) them.
+///
+/// # Errors
+/// Fails if the bytes are not arguments, or if the match is ambiguous.
+pub fn rename_arguments<'a>(stored: &'a [u8], parameters: &[&str]) -> Result<Cow<'a, [u8]>, Error> {
+    let read = || {
+        let mut rest = stored;
+        std::iter::from_fn(move || {
+            (!rest.is_empty()).then(|| take_fixed::<Evolving<'a>>(&mut rest))
+        })
+    };
+    if read().all(|argument| argument.is_ok_and(|argument| parameters.contains(&argument.name))) {
+        return Ok(Cow::Borrowed(stored));
+    }
+
+    let arguments = read().collect::<Result<Vec<_>, _>>()?;
+    let names: Vec<_> = arguments.iter().map(|argument| argument.name).collect();
+    let ArgumentMatch { targets, is_ambiguous } = ArgumentMatch::new(&names, parameters);
+    if is_ambiguous {
+        return Err(explained(format!(
+            "the parameters ({}) have become ({}): {}",
+            names.join(","),
+            parameters.join(","),
+            ArgumentMatch::AMBIGUOUS
+        )));
+    }
+
+    let mut renamed = Vec::new();
+    for (argument, target) in arguments.into_iter().zip(targets) {
+        if let Some(name) = target.and_then(|index| parameters.get(index)) {
+            append(&Evolving { name, ..argument }, &mut renamed)?;
+        }
+    }
+    Ok(Cow::Owned(renamed))
+}

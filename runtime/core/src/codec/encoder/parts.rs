@@ -1,0 +1,132 @@
+//! Encodes the fields and elements of compound values, such as structs and sequences.
+
+use postcard::ser_flavors::Flavor;
+use serde::ser::{
+    Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
+    SerializeTupleStruct, SerializeTupleVariant,
+};
+
+use super::{Encoder, Observer};
+use crate::codec::Refused;
+
+/// The serializer for the fields or elements of one compound value.
+pub(crate) struct Parts<'a, F: Flavor, N> {
+    pub(super) encoder: &'a mut Encoder<F, N>,
+    pub(super) name: &'static str,
+    pub(super) position: u64,
+    pub(super) next: u64,
+}
+
+impl<F: Flavor, N: Observer> Parts<'_, F, N> {
+    #[inline]
+    fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+        self.encoder.observer.part(self.position, self.next);
+        self.next += 1;
+        value.serialize(&mut *self.encoder)
+    }
+
+    /// Encodes an element of a sequence, or a key or value of a map. All those with the same `number` share one
+    /// position.
+    #[inline]
+    fn put_repeated<T: Serialize + ?Sized>(
+        &mut self,
+        value: &T,
+        number: u64,
+    ) -> Result<(), Refused> {
+        self.encoder.observer.part(self.position, number);
+        value.serialize(&mut *self.encoder)
+    }
+}
+
+macro_rules! in_order {
+    ($($part:ident $method:ident;)*) => {$(
+        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
+            type Ok = ();
+            type Error = Refused;
+
+            #[inline]
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+                self.put(value)
+            }
+
+            #[inline]
+            fn end(self) -> Result<(), Refused> {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+in_order! {
+    SerializeTuple serialize_element;
+    SerializeTupleStruct serialize_field;
+    SerializeTupleVariant serialize_field;
+}
+
+macro_rules! by_name {
+    ($($part:ident;)*) => {$(
+        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
+            type Ok = ();
+            type Error = Refused;
+
+            #[inline]
+            fn serialize_field<T: Serialize + ?Sized>(
+                &mut self,
+                _: &'static str,
+                value: &T,
+            ) -> Result<(), Refused> {
+                self.put(value)
+            }
+
+            #[inline]
+            fn skip_field(&mut self, field: &'static str) -> Result<(), Refused> {
+                Err(Refused::left_out(self.name, field))
+            }
+
+            #[inline]
+            fn end(self) -> Result<(), Refused> {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+by_name! {
+    SerializeStruct;
+    SerializeStructVariant;
+}
+
+impl<F: Flavor, N: Observer> SerializeSeq for Parts<'_, F, N> {
+    type Ok = ();
+    type Error = Refused;
+
+    #[inline]
+    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+        self.put_repeated(value, 0)
+    }
+
+    #[inline]
+    fn end(self) -> Result<(), Refused> {
+        Ok(())
+    }
+}
+
+impl<F: Flavor, N: Observer> SerializeMap for Parts<'_, F, N> {
+    type Ok = ();
+    type Error = Refused;
+
+    #[inline]
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Refused> {
+        self.put_repeated(key, 0)
+    }
+
+    #[inline]
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+        self.put_repeated(value, 1)
+    }
+
+    #[inline]
+    fn end(self) -> Result<(), Refused> {
+        Ok(())
+    }
+}

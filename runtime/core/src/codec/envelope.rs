@@ -1,0 +1,242 @@
+//! An envelope in its encoded form.
+//!
+//! The first large [`Bytes`] in an envelope is not copied, but shared with the sender until it is written. That saves
+//! the time of the copy, and half of the memory. The memory of such a `Bytes` must not change until then. The writer
+//! drops it outside of our locks, and a panic in that drop is logged.
+//!
+//! Envelopes that wait in the queue of a peer are always copied, and so are the arguments of spawns and functions,
+//! and the optional arguments of `#[evolve]`.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::codec::{Refused, append_bytes};
+use crate::panics::discard;
+
+/// The minimum length in bytes at which a [`Bytes`] is shared instead of copied. A shorter one is copied into the
+/// lane's buffer anyway, and sharing it until then is no faster.
+pub(super) const SHARED_BYTES_MIN: usize = if cfg!(starlings_fuzz) { 16 } else { 64 << 10 };
+
+/// The minimum length in bytes at which `take` moves the buffer out. Shorter contents are copied instead, because
+/// reusing the buffer for the next envelope saves more than the copy costs.
+const MOVED_BYTES_MIN: usize = 4 << 10;
+
+/// The largest capacity in bytes that `clear` retains for the next envelope. It is enough for two short envelopes.
+const CAPACITY_BYTES_MAX: usize = 128 << 10;
+
+/// The buffer that holds an encoded message for another node. One large [`Bytes`] value in it can be shared with the
+/// sender instead of copied.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Envelope {
+    copied: Vec<u8>,
+    shared: Option<Shared>,
+    /// Why a value could not be encoded, until the sender takes the text. postcard's error type cannot carry it.
+    refusal: Option<Box<str>>,
+    /// See [`Envelope::is_cast`].
+    is_cast: bool,
+    /// See [`Envelope::is_request`].
+    is_request: bool,
+    /// See [`Envelope::is_reply`].
+    pub(crate) is_reply: bool,
+    /// Whether it has a value that only some peers can read: see `wire::by_name`.
+    pub(crate) has_marked_value: bool,
+}
+
+/// Memory that belongs to the program. Dropping it may run the program's code.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Shared {
+    /// The offset in `copied` at which these bytes belong.
+    at: usize,
+    bytes: Bytes,
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        discard(std::mem::take(&mut self.bytes));
+    }
+}
+
+impl Envelope {
+    /// The length of the envelope in bytes.
+    #[must_use]
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.copied.len() + self.shared.as_ref().map_or(0, |shared| shared.bytes.len())
+    }
+
+    /// Whether the envelope is empty.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether this is a cast of the program, which counts towards
+    /// [`Outlet::unconfirmed_casts`](crate::Outlet::unconfirmed_casts).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_cast(&self) -> bool {
+        self.is_cast
+    }
+
+    /// Marks this as a cast of the program, until it is cleared.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn set_cast(&mut self, is_cast: bool) {
+        self.is_cast = is_cast;
+    }
+
+    /// Whether this can wait for a busy lane: see [`OutletError::Busy`](crate::OutletError::Busy).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_request(&self) -> bool {
+        self.is_request
+    }
+
+    #[inline]
+    pub(crate) const fn set_request(&mut self, is_request: bool) {
+        self.is_request = is_request;
+    }
+
+    /// Whether this is a reply, which may be refused: its caller then gets an error instead.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_reply(&self) -> bool {
+        self.is_reply
+    }
+
+    /// Returns the buffer at the end of the envelope, to which you can append bytes.
+    #[inline]
+    pub fn end(&mut self) -> &mut Vec<u8> {
+        &mut self.copied
+    }
+
+    /// Appends bytes without copying them, unless they are short or the envelope already shares another `Bytes`.
+    #[inline]
+    pub fn append_shared(&mut self, bytes: &Bytes) {
+        if bytes.len() < SHARED_BYTES_MIN || self.shared.is_some() {
+            append_bytes(bytes, &mut self.copied);
+        } else {
+            self.shared = Some(Shared { at: self.copied.len(), bytes: bytes.clone() });
+        }
+    }
+
+    /// Appends a copy of the whole envelope to `out`.
+    #[inline]
+    pub fn copy_to(&self, out: &mut Vec<u8>) {
+        match &self.shared {
+            None => append_bytes(&self.copied, out),
+            Some(_) => {
+                for part in self.range(0..self.len()) {
+                    append_bytes(part, out);
+                }
+            }
+        }
+    }
+
+    /// Returns a range of the envelope's bytes as three slices, some of which may be empty. The range may extend beyond
+    /// the end.
+    #[must_use]
+    pub fn range(&self, range: Range<usize>) -> [&[u8]; 3] {
+        let (at, shared) = match &self.shared {
+            Some(Shared { at, bytes }) => (*at, &bytes[..]),
+            None => (self.copied.len(), &[][..]),
+        };
+        let (before, after) = self.copied.split_at(at);
+        let mut begins = 0;
+        [before, shared, after].map(|part| {
+            let within = |place: usize| place.saturating_sub(begins).min(part.len());
+            let start = within(range.start);
+            let end = within(range.end);
+            begins += part.len();
+            part.get(start..end).unwrap_or_default()
+        })
+    }
+
+    /// Records why a value could not be encoded, and converts the reason to a postcard error.
+    #[cold]
+    pub(crate) fn refuse(&mut self, refused: Refused) -> postcard::Error {
+        self.refusal = Some(refused.to_string().into());
+        refused.into()
+    }
+
+    /// Returns the recorded reason why encoding failed, or else the text of `error`.
+    #[cold]
+    pub(crate) fn take_refusal(&mut self, error: &postcard::Error) -> String {
+        self.refusal.take().map_or_else(|| error.to_string(), String::from)
+    }
+
+    /// Takes the contents, and leaves this envelope empty.
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        if self.shared.is_none() || self.copied.len() >= MOVED_BYTES_MIN {
+            return std::mem::take(self);
+        }
+        let copied = self.copied.as_slice().to_vec();
+        self.copied.clear();
+        Self { copied, shared: self.shared.take(), refusal: None, ..*self }
+    }
+
+    /// Empties the envelope for reuse.
+    #[inline]
+    pub fn clear(&mut self) {
+        self.copied.clear();
+        self.is_cast = false;
+        self.is_request = false;
+        self.is_reply = false;
+        self.has_marked_value = false;
+        if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
+            *self = Self::default();
+        }
+    }
+}
+
+impl From<Vec<u8>> for Envelope {
+    fn from(copied: Vec<u8>) -> Self {
+        Self { copied, ..Self::default() }
+    }
+}
+
+impl From<Envelope> for Vec<u8> {
+    fn from(envelope: Envelope) -> Self {
+        if envelope.shared.is_none() {
+            return envelope.copied;
+        }
+        let mut bytes = Self::with_capacity(envelope.len());
+        envelope.copy_to(&mut bytes);
+        bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn long() -> Bytes {
+        (0..=u8::MAX).cycle().take(SHARED_BYTES_MIN).collect()
+    }
+
+    /// Goal: shared bytes keep the position at which they were appended, however the envelope is read.
+    #[test]
+    fn shared_bytes_keep_their_place() {
+        let first = long();
+        let second = long();
+        let mut envelope = Envelope::from(vec![1, 2, 3]);
+        envelope.append_shared(&first);
+        envelope.end().push(4);
+        envelope.append_shared(&second);
+        assert!(envelope.shared.is_some() && envelope.copied.len() == 4 + second.len());
+        let whole = [&[1, 2, 3][..], &first, &[4], &second].concat();
+        assert_eq!((envelope.len(), Vec::from(envelope.clone())), (whole.len(), whole.clone()));
+        for cut in [0, 1, 3, 4, 2000, whole.len() - 1, whole.len()] {
+            let before = envelope.range(0..cut);
+            let after = envelope.range(cut..usize::MAX);
+            assert_eq!([before.concat(), after.concat()], [&whole[..cut], &whole[cut..]]);
+        }
+        assert_eq!(Vec::from(envelope.take()), whole);
+        assert!(envelope.is_empty());
+    }
+}

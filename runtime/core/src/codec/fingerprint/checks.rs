@@ -1,0 +1,216 @@
+//! The checks of an actor type or function: second fingerprints that cover the fields that its keys miss.
+//!
+//! A key covers a type only up to the point where the type rejects a sample value, and does not reach every variant of
+//! nested enums. Keys are addresses and cannot change, so a [`Check`] is compared in addition.
+//!
+//! | the method is | its check is | compared by |
+//! |---|---|---|
+//! | named by its place | in the receiver's greeting | the sender |
+//! | named by its key, or a Spawn or Run | in Checked, before the envelope | the receiver, which treats a disagreement as an unknown key |
+//! | cast to a group | after the arguments | the node of each member |
+//!
+//! A node sends Checked only to a peer whose greeting has checks. An envelope that is encoded before there is a session has
+//! its check, and loses it if the session turns out to have an earlier version. The check is empty for an actor whose
+//! `Remote` is written by hand.
+
+use super::digest::{Digest, Summary as _};
+use super::{Notes, Probe, Shape};
+use crate::codec::{Check, Encoding, MethodId, MethodKey};
+use crate::panics::catch_panic;
+
+const LOG_TARGET: &str = "starlings_runtime::remote::fingerprint::checks";
+
+/// The checks of the arguments of `init` and of each method. The macros build them once for each type.
+#[derive(Debug)]
+pub struct Checks {
+    /// The wire name of the actor type or function.
+    name: &'static str,
+    init: Box<[u8]>,
+    methods: Vec<Box<[u8]>>,
+    /// The signature of `init`, followed by those of the methods.
+    signatures: Vec<Signature>,
+    /// One for each method if the actor has `evolve`, and empty otherwise.
+    positional: Vec<Positional>,
+}
+
+/// The fingerprints that a method of an actor with `evolve` would have without that option.
+#[derive(Debug)]
+pub struct Positional {
+    /// See [`Signature::kind`].
+    pub kind: &'static str,
+    /// The key under which a build without the option knows the method.
+    pub key: MethodKey,
+    check: Box<[u8]>,
+}
+
+/// The types from which the fingerprints of `init`, a method or a function are computed.
+#[derive(Debug)]
+pub struct Signature {
+    /// `call`, `cast` or `stream` for a method. Then comes `by name` if its actor has `evolve`, or else `#[evolve]` if it has
+    /// that attribute.
+    pub kind: &'static str,
+    /// The names of `args`, and then those of `tails`. They are part of no fingerprint.
+    pub names: &'static [&'static str],
+    /// The arguments that every version has.
+    pub args: Vec<Shape>,
+    /// The arguments that `#[evolve]` has added.
+    pub tails: Vec<Shape>,
+    /// The reply or output.
+    pub reply: Shape,
+}
+
+impl Positional {
+    /// The check that goes with the key.
+    #[must_use]
+    pub fn check(&self) -> Check<'_> {
+        Check(&self.check)
+    }
+
+    pub(crate) fn id(&'static self, type_name: &'static str) -> MethodId {
+        MethodId { type_name, key: self.key, check: self.check(), encoding: Encoding::Positional }
+    }
+}
+
+impl Checks {
+    /// Creates the checks of a type with these arguments of `init`, and no methods yet.
+    #[must_use]
+    pub fn new(name: &'static str, init: &[Shape]) -> Self {
+        let mut checks = Self {
+            name,
+            init: Box::default(),
+            methods: Vec::new(),
+            signatures: Vec::new(),
+            positional: Vec::new(),
+        };
+        checks.init = checks.compute("init", init, &Shape::of::<()>(), &[]);
+        checks.with_signature(init, &Shape::of::<()>(), &[])
+    }
+
+    /// Adds the next method. `tails` are the arguments that `#[evolve]` has added.
+    #[must_use]
+    pub fn with_method(
+        mut self,
+        method: &str,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Self {
+        self.methods.push(self.compute(method, args, reply, tails));
+        self.with_signature(args, reply, tails)
+    }
+
+    /// Like [`Checks::with_method`], for an actor with `evolve`. Nodes do not compare the types of its methods,
+    /// unless one of them lacks that option. `kind` and `key` are those that the method has there.
+    #[must_use]
+    pub fn with_evolving_method(
+        mut self,
+        kind: &'static str,
+        key: MethodKey,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Self {
+        self.methods.push(Box::default());
+        let check = Self::combine(&Digest::of, args, reply, tails);
+        self.positional.push(Positional { kind, key, check });
+        self.with_signature(args, reply, tails)
+    }
+
+    /// Sets the [`Signature::kind`] and the [`Signature::names`] of the last method, or of `init` if there is none yet.
+    #[must_use]
+    pub fn with_names(mut self, kind: &'static str, names: &'static [&'static str]) -> Self {
+        if let Some(last) = self.signatures.last_mut() {
+            last.kind = kind;
+            last.names = names;
+        }
+        self
+    }
+
+    fn with_signature(mut self, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Self {
+        let args = args.to_vec();
+        let tails = tails.to_vec();
+        self.signatures.push(Signature { kind: "", names: &[], args, tails, reply: *reply });
+        self
+    }
+
+    pub(crate) fn init_signature(&self) -> Option<&Signature> {
+        self.signatures.first()
+    }
+
+    pub(crate) fn method_signature(&self, index: usize) -> Option<&Signature> {
+        self.signatures.get(index + 1)
+    }
+
+    /// The check of the arguments of `init`.
+    pub(crate) fn init(checks: Option<&Self>) -> Check<'_> {
+        checks.map(|checks| Check(&checks.init)).unwrap_or_default()
+    }
+
+    /// The check of the method with this index. A function has one method.
+    #[inline]
+    pub(crate) fn method(checks: Option<&Self>, index: usize) -> Check<'_> {
+        let bytes = checks.and_then(|checks| checks.methods.get(index));
+        bytes.map(|bytes| Check(bytes)).unwrap_or_default()
+    }
+
+    /// The positional fingerprints of all methods, if the actor has `evolve`.
+    #[inline]
+    pub(crate) fn positional(checks: Option<&Self>) -> &[Positional] {
+        checks.map_or(&[], |checks| &checks.positional)
+    }
+
+    fn compute(&self, method: &str, args: &[Shape], reply: &Shape, tails: &[Shape]) -> Box<[u8]> {
+        Self::combine(&|shape| self.digest(method, shape), args, reply, tails)
+    }
+
+    fn combine(
+        digest: &dyn Fn(&Shape) -> Digest,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Box<[u8]> {
+        if is_covered_by_key(args.iter().chain([reply]).chain(tails)) {
+            return Box::default();
+        }
+        let args = match args {
+            [] => Digest::node("unit", &[]),
+            [only] => digest(only),
+            all => {
+                let parts: Vec<_> = all.iter().map(digest).collect();
+                Digest::node(&format!("tuple{}", parts.len()), &parts)
+            }
+        };
+        let fixed = Digest::node("", &[args, digest(reply)]);
+        let all = std::iter::once(fixed).chain(tails.iter().map(digest));
+        all.flat_map(|digest| digest.hash.to_le_bytes()).collect()
+    }
+
+    fn digest(&self, method: &str, shape: &Shape) -> Digest {
+        let digest = Digest::of(shape);
+        if !digest.is_complete {
+            tracing::warn!(
+                target: LOG_TARGET,
+                actor = self.name,
+                method,
+                r#type = shape.type_name,
+                "a change of this type may go unnoticed between builds: the `Deserialize` of one \
+                 tuple element rejects the schema check's sample values, so the elements after \
+                 it are not checked; put that element last, or use a struct with named fields"
+            );
+        }
+        digest
+    }
+}
+
+/// Whether the key fully describes these types: they accept the sample values, and contain no enum with more than one
+/// variant. Such a method needs no check, so its messages do not grow.
+fn is_covered_by_key<'a>(mut shapes: impl Iterator<Item = &'a Shape>) -> bool {
+    let mut notes = Notes::default();
+    // Start at depth 1, because a key describes the arguments as the elements of a tuple.
+    let mut is_accepted = |shape: &Shape| (shape.probe)(Probe { notes: &mut notes, depth: 1 });
+    let are_accepted = shapes.all(|shape| catch_panic(|| is_accepted(shape)).unwrap_or(false));
+    are_accepted && !notes.has_unvisited_variants
+}
+
+#[cfg(test)]
+mod tests;

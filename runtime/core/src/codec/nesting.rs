@@ -1,0 +1,153 @@
+//! Bounds the stack that postcard may use for one value. A stack overflow cannot be caught, and would abort the
+//! process.
+//!
+//! A recursive type, such as a tree, is encoded and decoded level by level on the stack. serde does not report the
+//! depth, but each level reads or writes at least one byte, and the stack in use can be measured at that moment.
+
+use postcard::de_flavors::{Flavor, Slice};
+use postcard::{Deserializer, Error, Result, ser_flavors};
+use serde::Deserialize;
+
+/// The number of bytes of stack that encoding or decoding one value may use. This is half of the smallest common stack,
+/// the 1 MiB of the main thread on Windows. Dropping the value needs less.
+const STACK_BYTES_MAX: usize = 512 << 10;
+
+/// Decodes a value from the start of `bytes`, and returns it with the remaining bytes.
+#[inline]
+pub(crate) fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8])> {
+    let mut deserializer = deserializer(bytes);
+    let value = T::deserialize(&mut deserializer)?;
+    Ok((value, deserializer.finalize()?))
+}
+
+/// Returns a deserializer for `bytes` that enforces the stack limit.
+#[inline]
+pub(super) fn deserializer(bytes: &[u8]) -> Deserializer<'_, Bounded<'_>> {
+    Deserializer::from_flavor(Bounded { bytes: Slice::new(bytes), stack: Stack::here() })
+}
+
+/// The stack address at which encoding or decoding began.
+#[derive(Clone, Copy)]
+struct Stack(usize);
+
+impl Stack {
+    #[inline]
+    fn here() -> Self {
+        let here = 0_u8;
+        Self(std::ptr::from_ref(&here).addr())
+    }
+
+    #[inline]
+    fn is_used_up(self) -> bool {
+        self.0.abs_diff(Self::here().0) > STACK_BYTES_MAX
+    }
+}
+
+/// An output that fails with `SerializeBufferFull` if the value is nested too deeply.
+pub(super) struct BoundedOutput<F> {
+    output: F,
+    stack: Stack,
+}
+
+impl<F> BoundedOutput<F> {
+    pub(crate) fn new(output: F) -> Self {
+        Self { output, stack: Stack::here() }
+    }
+
+    #[inline]
+    fn check(&self) -> Result<()> {
+        if self.stack.is_used_up() { Err(Error::SerializeBufferFull) } else { Ok(()) }
+    }
+}
+
+impl<F: ser_flavors::Flavor> ser_flavors::Flavor for BoundedOutput<F> {
+    type Output = F::Output;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> Result<()> {
+        self.check()?;
+        self.output.try_push(byte)
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<()> {
+        self.check()?;
+        self.output.try_extend(bytes)
+    }
+
+    fn finalize(self) -> Result<F::Output> {
+        self.output.finalize()
+    }
+}
+
+/// An input that fails with `DeserializeBadEncoding` if the value is nested too deeply.
+pub(super) struct Bounded<'a> {
+    bytes: Slice<'a>,
+    stack: Stack,
+}
+
+impl<'a> Flavor<'a> for Bounded<'a> {
+    type Remainder = &'a [u8];
+    type Source = &'a [u8];
+
+    #[inline]
+    fn pop(&mut self) -> Result<u8> {
+        if self.stack.is_used_up() {
+            return Err(Error::DeserializeBadEncoding);
+        }
+        self.bytes.pop()
+    }
+
+    #[inline]
+    fn size_hint(&self) -> Option<usize> {
+        self.bytes.size_hint()
+    }
+
+    #[inline]
+    fn try_take_n(&mut self, count: usize) -> Result<&'a [u8]> {
+        self.bytes.try_take_n(count)
+    }
+
+    #[inline]
+    fn finalize(self) -> Result<&'a [u8]> {
+        self.bytes.finalize()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, PartialEq, Eq, Deserialize)]
+    enum Chain {
+        End,
+        Link(Box<Self>),
+    }
+
+    fn chain(links: usize) -> Result<usize> {
+        let bytes = [vec![1; links], vec![0]].concat();
+        let (mut chain, rest) = take::<Chain>(&bytes)?;
+        assert!(rest.is_empty());
+        let mut length = 0;
+        while let Chain::Link(next) = chain {
+            chain = *next;
+            length += 1;
+        }
+        Ok(length)
+    }
+
+    /// Goal: a peer's bytes cannot crash the process, however deeply nested the value that they describe.
+    #[test]
+    fn value_that_is_nested_too_deeply_is_refused() {
+        assert_eq!(chain(100), Ok(100));
+        assert_eq!(chain(10_000_000), Err(Error::DeserializeBadEncoding));
+    }
+
+    /// Goal: that also holds on the main thread of Windows, which has 1 MiB of stack.
+    #[test]
+    fn the_bound_fits_a_stack_of_one_mebibyte() {
+        let thread = std::thread::Builder::new().stack_size(1 << 20);
+        let decoded = thread.spawn(|| chain(10_000_000)).unwrap().join().unwrap();
+        assert_eq!(decoded, Err(Error::DeserializeBadEncoding));
+    }
+}

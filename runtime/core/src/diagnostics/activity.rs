@@ -1,0 +1,267 @@
+//! What an actor is doing: the method that it is in, since when, and its waits for other actors.
+//!
+//! Only the actor's own task writes these facts, and reports read them. A message costs one store and one comparison,
+//! unless it is [sampled](crate::diagnostics::timings).
+
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::diagnostics::awaiting::Wait;
+use crate::diagnostics::timings::{GOLDEN_STEP, MethodTimings, Sample, TypeTimings};
+use crate::lazy::Outlined;
+use crate::proto::splitmix::splitmix64;
+use crate::scheduling::time_slice;
+
+/// The values of [`Activity::handler`] that are not the index of a method.
+const IDLE: u16 = u16::MAX;
+const INIT: u16 = u16::MAX - 1;
+const GATE: u16 = u16::MAX - 2;
+
+#[derive(Debug)]
+pub(crate) struct Activity {
+    methods: TypeTimings,
+    /// The number that was drawn last, to decide whether to sample a handler.
+    drawn: AtomicU32,
+    /// The index of the method that is running, or that ran last in the current batch.
+    handler: AtomicU16,
+    is_terminating: AtomicBool,
+    /// Whether the running handler is sampled or slow, so that the clock must be read after it.
+    is_timed: AtomicBool,
+    /// The address of the data of the waker of the actor's task, or 0 before that task runs.
+    waker: AtomicUsize,
+    /// Allocated on first use, because most actors of a large node never need it.
+    details: Mutex<Outlined<Box<Details>>>,
+}
+
+#[derive(Debug, Default)]
+struct Details {
+    /// The sample of the running handler.
+    sample: Option<Sample>,
+    /// Identifies the latest handler of a periodic timer, because each handler draws a different number.
+    drawn_for_tick: Option<u32>,
+    /// Some may have ended.
+    waits: Vec<Weak<Wait>>,
+    /// Whether the node checks this actor for [deadlocks](super::deadlocks).
+    is_listed: bool,
+    /// Describes the deadlock in which the actor's `init` was found.
+    start_cycle: Option<Box<str>>,
+}
+
+/// Methods that the actor's task calls.
+impl Activity {
+    pub(crate) fn new(methods: TypeTimings, mut serial: u64) -> Self {
+        Self {
+            methods,
+            // Each actor begins at another point, or actors that handle few messages would all skip the same ones.
+            drawn: (splitmix64(&mut serial) as u32).into(),
+            handler: INIT.into(),
+            is_terminating: false.into(),
+            is_timed: false.into(),
+            waker: 0.into(),
+            details: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn set_waker(&self, waker: &Waker) {
+        self.waker.store(waker.data().addr(), Relaxed);
+    }
+
+    /// Records that the handler of the method with this index is about to run.
+    #[inline]
+    pub(crate) fn begin(&self, method: usize) {
+        self.handler.store(method as u16, Relaxed);
+        let drawn = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
+        self.drawn.store(drawn, Relaxed);
+        if let Some(method) = self.methods.get(method)
+            && (method.handlers.is_due(drawn) || method.slow_for.load(Relaxed) > 0)
+        {
+            self.begin_timed(method, drawn);
+        }
+    }
+
+    /// Records that the next handler is that of a periodic timer.
+    pub(crate) fn note_tick(&self) {
+        let next = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
+        self.details.lock().get_or_insert_default().drawn_for_tick = Some(next);
+    }
+
+    /// Records that the handler has returned. Returns whether it was timed.
+    #[inline]
+    pub(crate) fn finish(&self) -> bool {
+        let is_timed = self.is_timed.load(Relaxed);
+        if is_timed {
+            self.finish_timed();
+        }
+        is_timed
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn begin_timed(&self, method: &MethodTimings, drawn: u32) {
+        time_slice::start_clock();
+        if method.handlers.is_due(drawn) {
+            self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
+        }
+        self.is_timed.store(true, Relaxed);
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn finish_timed(&self) {
+        self.is_timed.store(false, Relaxed);
+        let sample = self.details.lock().as_mut().and_then(|details| details.sample.take());
+        if let Some(sample) = sample {
+            let elapsed = sample.elapsed();
+            sample.record(elapsed);
+            self.note_time(elapsed);
+        }
+    }
+
+    /// Whether the actor's turn is over. An overrun shows that a method has become slow since its last sample.
+    #[cold]
+    pub(crate) fn is_turn_over(&self) -> bool {
+        time_slice::is_over(|overrun| self.note_time(overrun))
+    }
+
+    fn note_time(&self, handler: Duration) {
+        let Some(method) = self.running() else { return };
+        let before = method.slow_for.load(Relaxed);
+        let after = time_slice::slow_for(handler).max(before.saturating_sub(1));
+        // All actors of the type read this count for each message, so it is written only if it changes.
+        if after != before {
+            method.slow_for.store(after, Relaxed);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn note_idle(&self) {
+        self.handler.store(IDLE, Relaxed);
+    }
+
+    /// Records that the actor waits for the gate of its saved state before its next message.
+    pub(crate) fn note_at_gate(&self) {
+        self.handler.store(GATE, Relaxed);
+    }
+
+    pub(crate) fn note_terminating(&self) {
+        self.finish();
+        self.is_terminating.store(true, Relaxed);
+    }
+
+    /// Records waits that the actor has begun. Returns `true` if the caller must list the actor for deadlock checks.
+    pub(crate) fn add_waits(&self, begun: impl Iterator<Item = Weak<Wait>>) -> bool {
+        let mut details = self.details.lock();
+        let mut must_be_listed = false;
+        for wait in begun {
+            let Details { waits, is_listed, .. } = &mut **details.get_or_insert_default();
+            must_be_listed |= !std::mem::replace(is_listed, true);
+            if waits.len() == waits.capacity() {
+                waits.retain(|wait| wait.strong_count() > 0);
+                waits.shrink_to(2 * waits.len() + 4);
+                waits.reserve(waits.len());
+            }
+            waits.push(wait);
+        }
+        must_be_listed
+    }
+
+    /// Records that the actor has failed. Returns the method in which it failed, if it was in one.
+    pub(crate) fn note_failure(&self) -> Option<&'static str> {
+        self.finish();
+        if let Some(method) = self.running() {
+            method.handlers.note_failure();
+        }
+        self.handler_name().or_else(|| self.method())
+    }
+}
+
+/// Methods that callers and reports use.
+impl Activity {
+    pub(crate) fn methods(&self) -> &[MethodTimings] {
+        &self.methods
+    }
+
+    pub(crate) fn is_built_in(&self) -> bool {
+        self.methods.first().is_some_and(|method| method.is_built_in)
+    }
+
+    /// Whether this is the waker of the actor's own task.
+    pub(crate) fn is_woken_by(&self, waker: &Waker) -> bool {
+        !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
+    }
+
+    /// Whether the actor's latest handler is that of a periodic timer.
+    pub(crate) fn is_handling_tick(&self) -> bool {
+        let drawn = Some(self.drawn.load(Relaxed));
+        self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
+    }
+
+    /// Whether the actor is in `init`.
+    pub(super) fn is_starting(&self) -> bool {
+        self.handler.load(Relaxed) == INIT
+    }
+
+    /// Records that the actor is part of a deadlock, if that may make its start fail.
+    pub(super) fn note_cycle(&self, waits: &str) {
+        if self.is_starting() {
+            self.details.lock().get_or_insert_default().start_cycle = Some(waits.into());
+        }
+    }
+
+    pub(super) fn take_start_cycle(&self) -> Option<Box<str>> {
+        self.details.lock().as_mut()?.start_cycle.take()
+    }
+
+    /// Whether the actor's loop has ended.
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.is_terminating.load(Relaxed)
+    }
+
+    /// The method that the actor is in, which may be `init` or `terminate`.
+    pub(crate) fn method(&self) -> Option<&'static str> {
+        if self.is_terminating() { Some("terminate") } else { self.handler_name() }
+    }
+
+    /// How long the running handler has taken so far, if it is sampled.
+    pub(crate) fn sampled_time(&self) -> Option<Duration> {
+        self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)
+    }
+
+    /// The actor's oldest waits, at most `count_max` of them.
+    pub(crate) fn waits(&self, count_max: usize) -> Vec<Arc<Wait>> {
+        let details = self.details.lock();
+        let waits = details.iter().flat_map(|details| &details.waits);
+        let mut waits: Vec<_> = waits.filter_map(Weak::upgrade).collect();
+        drop(details);
+
+        // A wait that began as a note was added late.
+        waits.sort_by_key(|wait| wait.since);
+        waits.truncate(count_max);
+        waits
+    }
+
+    /// Returns all of the actor's waits. If there are none, the caller must take the actor off its list.
+    pub(super) fn waits_or_unlist(&self) -> Option<Vec<Arc<Wait>>> {
+        let mut details = self.details.lock();
+        let details = details.as_mut()?;
+        let waits: Vec<_> = details.waits.iter().filter_map(Weak::upgrade).collect();
+        details.is_listed = !waits.is_empty();
+        details.is_listed.then_some(waits)
+    }
+
+    fn running(&self) -> Option<&MethodTimings> {
+        self.methods.get(usize::from(self.handler.load(Relaxed)))
+    }
+
+    fn handler_name(&self) -> Option<&'static str> {
+        match self.handler.load(Relaxed) {
+            INIT => Some("init"),
+            GATE => Some("(waiting for its store)"),
+            _ => self.running().map(|method| method.name),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Waits until a set of actors is *quiet*: it has finished the work that it had accepted, as a [`Watch`] finds it.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::actor::cell::AnyCell;
+use crate::diagnostics::activity::Activity;
+use crate::drain::work_tracking::{Incoming, Watch};
+use crate::drain::{POLL_INTERVAL, RECHECK_INTERVAL};
+use crate::node::Node;
+use crate::ordered::OrdSet;
+use crate::proto::stop::Outcome;
+use crate::proto::supervision::Shutdown;
+use crate::remote::sender::current_actor;
+use crate::supervisor::has_casts_for_children;
+
+pub(crate) type Members = Vec<Arc<dyn AnyCell>>;
+
+/// Whose work is awaited.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The program's actors.
+    #[default]
+    Node,
+    /// An owner that is drained, and its children. The streams that they serve are left to the waits that follow.
+    Owner,
+    /// The children of an owner that has stopped.
+    Children,
+    /// A unit whose keyed owner may be passivated. No deadline presses, so tasks and one-shot timers are awaited too.
+    Idle,
+}
+
+impl Scope {
+    /// The members whose work is awaited. In a unit that stops, supervisors and other built-in actors have their own ways.
+    pub(super) fn workers_among(self, members: &Members) -> Members {
+        let mut workers = members.clone();
+        if matches!(self, Self::Owner | Self::Children) {
+            workers.retain(|cell| {
+                let core = cell.core();
+                let is_killed = core.may_be_owned && core.shutdown() == Some(Shutdown::Brutal);
+                !is_killed && !cell.activity().is_none_or(Activity::is_built_in)
+            });
+        }
+        workers
+    }
+}
+
+impl Node {
+    /// Tells a drain that the running actor has sent or taken work that passes through no mailbox, so that more may follow.
+    #[doc(hidden)]
+    pub fn note_more_work(&self) {
+        if self.is_draining()
+            && let Some(record) = current_actor().and_then(|actor| self.cell(actor)?.into_record())
+        {
+            record.mailbox().report(Incoming::Work);
+        }
+    }
+
+    /// Waits, without a time limit, until the actors are quiet. `list` names them after each round, or ends the wait with `None`.
+    /// Casts for a child that is restarted only after `end` are not awaited.
+    pub(crate) async fn until_quiet(
+        &self,
+        scope: Scope,
+        list: &(dyn Fn() -> Option<Members> + Sync),
+        end: Option<Instant>,
+    ) {
+        let watch = Watch::new(scope);
+        watch.add(&scope.workers_among(&list().unwrap_or_default()));
+
+        loop {
+            watch.run_round(self).await;
+
+            // The routers are read before the members and their marks, because casts move from the former to the latter.
+            let has_casts = if scope == Scope::Node {
+                self.has_queued_casts()
+            } else {
+                self.has_casts_for(&watch, &list().unwrap_or_default(), end)
+            };
+            let Some(members) = list() else { return };
+            watch.add(&scope.workers_among(&members));
+
+            let pause = match watch.end_round(has_casts) {
+                Outcome::Waiting => RECHECK_INTERVAL,
+                // The work may be on its way through a task, as the events of a topic are.
+                Outcome::PassedOn => POLL_INTERVAL,
+                Outcome::Quiet => continue,
+                Outcome::Done => return,
+            };
+            self.timeout(pause, pending::<()>()).await;
+        }
+    }
+
+    /// Whether `Ref`s hold casts for the members of a unit.
+    pub(super) fn has_casts_for(
+        &self,
+        watch: &Watch,
+        members: &Members,
+        end: Option<Instant>,
+    ) -> bool {
+        members.iter().any(|cell| has_casts_for_children(self, cell.core(), end))
+            || self.is_routing_to(&|serial| watch.has_member(serial))
+    }
+}
+
+/// Names the types of the actors that have messages or a running handler, for the log.
+pub(crate) fn busy_types(members: &Members) -> String {
+    let busy = members.iter().filter(|cell| !cell.fill().is_waiting);
+    let types: OrdSet<_> = busy.map(|cell| cell.core().type_name()).collect();
+    Vec::from_iter(types).join(", ")
+}

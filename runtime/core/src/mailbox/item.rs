@@ -1,0 +1,143 @@
+//! The entries of a mailbox, the policies for a full one, and its fill level.
+
+use std::any::Any;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::actor::events::Info;
+
+use crate::diagnostics::trace::TraceContext;
+use crate::mailbox::queue::Queue;
+
+/// What happens to a message that arrives when the mailbox is full.
+///
+/// A cast never waits for room; use a [`WaitingCast`](crate::WaitingCast) for that. Dropped messages are counted in
+/// [`Counts::overflows`](crate::Counts), and a dropped call fails with `Overloaded`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Overflow {
+    /// The message is refused: casts and calls fail with `Overloaded`.
+    Refuse,
+    /// A call from this node waits for room, and fails with `Overloaded` if there is none within its timeout. Casts,
+    /// and calls from other nodes, fail with `Overloaded` immediately.
+    ///
+    /// Waiting calls are woken in order of arrival, but a new message that finds room may overtake them.
+    Wait,
+    /// The oldest queued message is dropped to make room. The actor may hold up to twice the capacity, because messages
+    /// that it has already taken from the mailbox are not dropped. A message from another node is refused instead if
+    /// it would take the total size of such messages above [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX).
+    DropOldest,
+    /// The new message is dropped, and the cast returns `Ok`.
+    DropNewest,
+}
+
+/// An entry of a mailbox.
+#[derive(Debug)]
+pub(crate) enum Item<M> {
+    Message(M),
+    /// A message with a trace. It is boxed because few messages have one.
+    Traced(Box<(TraceContext, M)>),
+    Info(Info),
+}
+
+impl<M> Item<M> {
+    pub(crate) fn new(message: M, trace: Option<TraceContext>) -> Self {
+        match trace {
+            Some(trace) => Self::Traced(Box::new((trace, message))),
+            None => Self::Message(message),
+        }
+    }
+
+    /// Returns the message, or `None` for an event (`Info`).
+    pub(crate) fn into_message(self) -> Option<M> {
+        match self {
+            Self::Message(message) => Some(message),
+            Self::Traced(traced) => Some(traced.1),
+            Self::Info(_) => None,
+        }
+    }
+
+    pub(crate) fn message(&self) -> Option<&M> {
+        match self {
+            Self::Message(message) => Some(message),
+            Self::Traced(traced) => Some(&traced.1),
+            Self::Info(_) => None,
+        }
+    }
+
+    pub(crate) fn message_mut(&mut self) -> Option<&mut M> {
+        match self {
+            Self::Message(message) => Some(message),
+            Self::Traced(traced) => Some(&mut traced.1),
+            Self::Info(_) => None,
+        }
+    }
+}
+
+/// Why a message was refused. Each variant returns the message to the sender.
+#[derive(Debug)]
+pub(crate) enum Refused<M> {
+    Full(M),
+    Closed(M),
+}
+
+/// The message that the overflow policy dropped: an older one, or the new one.
+pub(crate) type Dropped<M> = Option<M>;
+
+/// A snapshot of how full a mailbox is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Fill {
+    pub(crate) len: u64,
+    /// The memory that the messages take: their slots, plus the encoded size of those from other nodes.
+    pub(crate) bytes: u64,
+    pub(crate) handled: u64,
+    /// The number of messages that wait for their method's guard to allow them.
+    pub(crate) postponed: u64,
+    /// Whether the actor has nothing to do.
+    pub(crate) is_waiting: bool,
+    pub(crate) dropped: u64,
+    pub(crate) capacity: u64,
+    /// The approximate age of the oldest unhandled message.
+    pub(crate) oldest: Option<Duration>,
+}
+
+/// A queue of items of any message type.
+pub(crate) trait AnyQueue: Any + Send {
+    fn len(&self) -> usize;
+
+    fn is_empty(&self) -> bool;
+
+    fn push_info(&mut self, info: Info);
+}
+
+impl<M: Send + 'static> AnyQueue for Queue<Item<M>> {
+    fn len(&self) -> usize {
+        self.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn push_info(&mut self, info: Info) {
+        self.push_back(Item::Info(info));
+    }
+}
+
+impl<M> Queue<Item<M>> {
+    /// Removes the first message. Events keep their positions.
+    pub(super) fn take_first_message(&mut self) -> Option<M> {
+        let mut events = Vec::new();
+        let message = loop {
+            match self.pop_front() {
+                Some(Item::Info(info)) => events.push(info),
+                Some(item) => break item.into_message(),
+                None => break None,
+            }
+        };
+        while let Some(info) = events.pop() {
+            self.push_front(Item::Info(info));
+        }
+        message
+    }
+}

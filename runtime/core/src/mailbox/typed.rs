@@ -1,0 +1,346 @@
+//! The operations of a mailbox that move messages. They are compiled for each message type, so they leave the rest to
+//! [`AnyMailbox`].
+
+use std::future::poll_fn;
+use std::ops::Deref;
+use std::sync::OnceLock;
+use std::task::{Context, Poll};
+
+use super::contention::Backoff;
+use super::state::{Locked, State, StopRequest};
+use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
+use super::waiting_senders::Wakeups;
+use super::{AnyMailbox, Arrival, Arrived, Dropped, Item, Overflow, Refused, Shared, Verdict};
+use crate::diagnostics::trace::TraceContext;
+use crate::drain::work_tracking::Incoming;
+use crate::lazy::SmallReason;
+use crate::mailbox::queue::Queue;
+use crate::reason::ExitReason;
+
+/// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
+const IDLE_SLOTS_MAX: usize = 32;
+
+#[repr(C)]
+pub(crate) struct Mailbox<M> {
+    pub(super) shared: Shared<Queue<Item<M>>>,
+    /// Returns the method that a message is for, if that method has a guard.
+    guarded: fn(&M) -> Option<usize>,
+}
+
+type Guard<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
+
+impl<M: Send + 'static> Deref for Mailbox<M> {
+    type Target = AnyMailbox;
+
+    #[inline]
+    fn deref(&self) -> &AnyMailbox {
+        &self.shared
+    }
+}
+
+impl<M: Send + 'static> Mailbox<M> {
+    pub(crate) fn new(capacity: usize, overflow: Overflow) -> Self {
+        let capacity = capacity.max(1) as u64;
+        let shared = Shared {
+            handled: AtomicU64::new(0),
+            postponed: AtomicU64::new(0),
+            attention_at: AtomicU64::new(u64::MAX),
+            capacity,
+            backoff: Backoff::new(),
+            overflow,
+            slot_bytes: size_of::<Item<M>>().min(u16::MAX.into()) as u16,
+            waker: OnceLock::new(),
+            locked: Mutex::new(Locked { state: State::new(capacity), queue: Queue::default() }),
+        };
+        Self { shared, guarded: |_| None }
+    }
+
+    /// Sets how to find the method of a message that has a guard.
+    pub(crate) fn guarded(self, guarded: fn(&M) -> Option<usize>) -> Self {
+        Self { guarded, ..self }
+    }
+
+    /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
+    /// message. `bytes` is the encoded size of a message from another node, and otherwise 0.
+    pub(crate) fn push_sized(
+        &self,
+        message: M,
+        trace: Option<TraceContext>,
+        bytes: usize,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        let mut locked = match self.shared.locked.try_lock() {
+            Some(locked) => locked,
+            None => self.lock_contended(),
+        };
+        let state = &mut locked.state;
+        if state.is_shut {
+            return Err(Refused::Closed(message));
+        }
+        if (bytes > 0 || state.pushed >= state.next_check_at)
+            && let Err(policy) = self.reserve(state, (self.guarded)(&message), bytes as u64)
+        {
+            return self.push_when_full(locked, message, trace, policy);
+        }
+        self.append(locked, Item::new(message, trace));
+        Ok(None)
+    }
+
+    /// Appends an untraced local message if there is known to be room. Otherwise returns the message, for a path that
+    /// recounts the room, applies the overflow policy or waits in turn.
+    ///
+    /// Guards need no check here, because `next_check_at` is 0 while any method is full.
+    #[inline]
+    pub(crate) fn try_push(&self, message: M) -> Result<(), M> {
+        let locked = match self.shared.locked.try_lock() {
+            Some(locked) => locked,
+            None => self.lock_contended(),
+        };
+        if locked.state.is_shut || locked.state.pushed >= locked.state.next_check_at {
+            return Err(message);
+        }
+        self.append(locked, Item::Message(message));
+        Ok(())
+    }
+
+    /// Applies the overflow policy.
+    ///
+    /// This is a separate function, because copying a result that may hold a message would slow down every other push.
+    #[cold]
+    #[inline(never)]
+    fn push_when_full(
+        &self,
+        mut locked: Guard<'_, M>,
+        message: M,
+        trace: Option<TraceContext>,
+        policy: Overflow,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        match policy {
+            Overflow::Refuse | Overflow::Wait => Err(Refused::Full(message)),
+            Overflow::DropNewest => Ok(Some(message)),
+            Overflow::DropOldest => {
+                let dropped = locked.queue.take_first_message();
+                self.append(locked, Item::new(message, trace));
+                Ok(dropped)
+            }
+        }
+    }
+
+    /// Always inlined, because a call would copy the message once more.
+    #[inline(always)]
+    fn append(&self, mut locked: Guard<'_, M>, message: Item<M>) {
+        locked.state.note_pushed(1);
+        locked.queue.push_back(message);
+        let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
+        drop(locked);
+        self.wake_if(was_waiting);
+    }
+
+    /// Moves messages from another node into the mailbox, even if there is no room. They stay in `messages` if the mailbox
+    /// has stopped accepting messages.
+    pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
+        let mut locked = self.shared.locked.lock();
+        let (Locked { state, queue }, count) = (&mut *locked, messages.len());
+        if state.is_shut || count == 0 {
+            return Verdict::Go;
+        }
+        let (has_full_methods, mut full) = (state.has_full_methods(), Vec::new());
+        while let Some(item) = messages.pop() {
+            if has_full_methods && let Some(message) = item.message() {
+                state.note_if_full((self.guarded)(message), &mut full);
+            }
+            queue.push_back(item);
+        }
+        let verdict = self.note_arrived(state, count, full, arrival);
+        let was_waiting = std::mem::take(&mut state.is_actor_waiting);
+        drop(locked);
+        self.wake_if(was_waiting);
+        verdict
+    }
+
+    /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
+    /// actor has to stop.
+    ///
+    /// Only the actor's own task calls this.
+    #[inline]
+    pub(crate) fn poll_take(
+        &self,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let mut locked = self.shared.locked.lock();
+        let Locked { state, queue } = &mut *locked;
+        if state.pressure.is_set() || !matches!(state.stop_request, StopRequest::No) {
+            return self.take_slow_path(locked, batch, task);
+        }
+
+        // `pressure` holds the sizes of remote messages and the waiting senders, so there are none of either.
+        let is_ready = !queue.is_empty();
+        self.note_taken(state, is_ready, task);
+        Self::swap_or_shrink(is_ready, queue, batch)
+    }
+
+    /// Awaits [`Mailbox::poll_take`]. It is cancel safe, because nothing is taken until the future completes.
+    pub(crate) fn take(
+        &self,
+        batch: &mut Queue<Item<M>>,
+    ) -> impl Future<Output = Result<(), ExitReason>> {
+        poll_fn(move |task| self.poll_take(batch, task).map_err(|reason| reason.to_reason()))
+    }
+
+    /// The slow path of [`Mailbox::poll_take`], for a stop request and for senders that may be waiting.
+    #[inline(never)]
+    fn take_slow_path(
+        &self,
+        mut locked: Guard<'_, M>,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let Locked { state, queue } = &mut *locked;
+        let is_ready = !queue.is_empty();
+        if !matches!(state.stop_request, StopRequest::No)
+            && let Some(reason) = state.take_exit_reason(is_ready)
+        {
+            state.closed = true;
+            return Poll::Ready(Err(reason));
+        }
+
+        if state.pressure.is_set() {
+            state.pressure.batch_bytes_each = state.queue_bytes_each();
+            state.pressure.queue_bytes = 0;
+        }
+        self.note_taken(state, is_ready, task);
+        let has_waiters = !state.pressure.waiting.is_empty();
+        let wakeups = has_waiters.then(|| self.take_waiters_for_batch(state));
+        let taken = Self::swap_or_shrink(is_ready, queue, batch);
+        drop(locked);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
+        }
+        taken
+    }
+
+    #[inline]
+    fn swap_or_shrink(
+        is_ready: bool,
+        queue: &mut Queue<Item<M>>,
+        batch: &mut Queue<Item<M>>,
+    ) -> Poll<Result<(), SmallReason>> {
+        if is_ready {
+            std::mem::swap(queue, batch);
+            return Poll::Ready(Ok(()));
+        }
+        queue.shrink(IDLE_SLOTS_MAX);
+        batch.shrink(IDLE_SLOTS_MAX);
+        Poll::Pending
+    }
+
+    /// Refuses all further messages and events, and passes the queued ones to `take`, unless there are none. Returns how many
+    /// accepted messages the actor has not begun.
+    pub(crate) fn close_with(&self, take: impl FnOnce(&mut Queue<Item<M>>)) -> u64 {
+        let mut locked = self.shared.locked.lock();
+        let (unhandled, wakeups) = self.note_closed(&mut locked.state);
+        let mut queue = std::mem::take(&mut locked.queue);
+        drop(locked);
+        if !queue.is_empty() {
+            take(&mut queue);
+        }
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
+        }
+        unhandled
+    }
+}
+
+impl AnyMailbox {
+    /// Accounts for a message when the fast check for room is inconclusive. If there is no room, fails with the policy to
+    /// apply, whose effect has been accounted for.
+    #[cold]
+    fn reserve(
+        &self,
+        state: &mut State,
+        method: Option<usize>,
+        bytes: u64,
+    ) -> Result<(), Overflow> {
+        state.tell_watches(if bytes > 0 { Incoming::Remote } else { Incoming::Local });
+        let has_bytes = state.has_bytes(bytes, self.handled());
+        let outcome = match self.overflow {
+            _ if has_bytes && self.has_room_for(method, state) => Ok(()),
+            Overflow::DropOldest if has_bytes => {
+                if state.queued() > 0 {
+                    state.note_evicted();
+                }
+                Err(Overflow::DropOldest)
+            }
+            Overflow::DropNewest => {
+                state.pressure.dropped += 1;
+                return Err(Overflow::DropNewest);
+            }
+            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => {
+                return Err(Overflow::Refuse);
+            }
+        };
+        if bytes > 0 {
+            state.pressure.queue_bytes += bytes;
+        }
+        outcome
+    }
+
+    /// Records that the actor takes the queue, or begins to wait because that is empty.
+    #[inline]
+    fn note_taken(&self, state: &mut State, is_ready: bool, task: &Context<'_>) {
+        state.batch_queued_at = state.queued_at;
+        state.taken = state.pushed;
+        state.is_actor_waiting = !is_ready;
+        if !is_ready {
+            self.waker.get_or_init(|| task.waker().clone());
+        }
+    }
+
+    /// Returns how many accepted messages the actor has not begun, and the senders that wait.
+    #[inline]
+    fn note_closed(&self, state: &mut State) -> (u64, Option<Wakeups>) {
+        state.closed = true;
+        state.is_shut = true;
+        state.is_actor_waiting = false;
+        let unhandled = state.pushed.saturating_sub(self.handled());
+        (unhandled + self.postponed.load(Ordering::Relaxed), state.take_waiting())
+    }
+}
+
+/// Shorter forms for tests.
+#[cfg(test)]
+impl<M: Send + 'static> Mailbox<M> {
+    pub(super) fn push(
+        &self,
+        message: M,
+        trace: Option<TraceContext>,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        self.push_sized(message, trace, 0)
+    }
+
+    pub(super) fn push_all(
+        &self,
+        messages: impl Iterator<Item = Item<M>>,
+        arrival: &Arrival<'_>,
+    ) -> Result<Verdict, ()> {
+        let mut arrived = Arrived::with_capacity(0);
+        messages.for_each(|message| arrived.push(message));
+        let verdict = self.push_arrived(&mut arrived, arrival);
+        if arrived.len() == 0 { Ok(verdict) } else { Err(()) }
+    }
+
+    pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
+        let (method, mut unsent) = ((self.guarded)(&message), Some(message));
+        self.append_in_turn(method, None, &mut |queue| {
+            let queue: &mut dyn std::any::Any = queue;
+            let queue = queue.downcast_mut::<Queue<Item<M>>>().expect("it is this mailbox's queue");
+            queue.push_back(Item::new(unsent.take().expect("it is appended once"), trace));
+        })
+        .await;
+        unsent.map_or(Ok(()), Err)
+    }
+
+    pub(super) fn close(&self) {
+        self.close_with(|_| ());
+    }
+}

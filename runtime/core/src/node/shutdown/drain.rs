@@ -1,0 +1,351 @@
+//! Draining a node: before the shutdown stops any actor, the node stops accepting work and finishes the work in
+//! progress.
+//!
+//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Refuse`].
+//!
+//! Ordinary actors keep running through all of them, so dependencies between them do not matter. A singleton with a
+//! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
+//! nodes leave their groups at once, and are drained when their supervisors stop them.
+//!
+//! A refused call is retried only until its timeout, so a node must not refuse for as long as a job can take. The drain
+//! therefore closes admission only when the first messages and the jobs are done, or when the [`Schedule`] requires it.
+//!
+//! Keyed actors move first, because a moving actor may need a singleton on that node. A pool also moves before the wait
+//! for jobs, since it would keep starting calls.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::phases::Phase;
+use super::schedule::Limit;
+use super::{SHUTDOWN_GRACE, all_exited};
+use crate::actor::cell::AnyCell;
+use crate::call::CALL_TIMEOUT_DEFAULT;
+use crate::drain::POLL_INTERVAL;
+use crate::drain::quiescence::{Members, Scope, busy_types};
+use crate::drain::work_tracking::Watch;
+use crate::node::Node;
+use crate::ordered::OrdSet;
+use crate::pid::AnyPid;
+use crate::proto::stop::Schedule;
+use crate::remote::carrier::LaneKey;
+use crate::remote::peer::Peer;
+use crate::remote::wire::Header;
+use crate::routing::first::first;
+
+const LOG_TARGET: &str = "starlings_runtime::node::leaving";
+
+/// For this long, keyed actors and singletons stay for the work under way, even if other nodes keep calling them. Most calls take
+/// less.
+const SLOW_WORK_MIN: Duration = Duration::from_secs(1);
+
+/// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
+/// acknowledge within 200 ms.
+const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long the node waits for calls from callers that have just looked up a pid. 100 ms covers a few time slices on a
+/// busy machine.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// How long the node waits for successors to receive the state that its actors have handed off. 15 s covers the turns
+/// of five standbys, or a pause of 10 s and a reconnection.
+const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// How long the node holds handoff state for which no successor is in sight. Within 2 s, a session that was reset has
+/// reconnected, and a standby that has just started is known.
+const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(2);
+
+impl AnyPid {
+    /// Whether the actor's node is known to be draining.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_on_leaving_node(&self) -> bool {
+        self.home().is_leaving.load(Ordering::Acquire)
+    }
+}
+
+/// Leaving the cluster.
+impl Node {
+    /// Whether the node has begun to shut down. Use it in a readiness probe, and to stop accepting work from outside.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        self.0.progress.has_reached(Phase::Finish)
+    }
+
+    /// Whether the shutdown has begun to stop actors. From then on, only the node's own services can start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_closing(&self) -> bool {
+        self.0.progress.has_reached(Phase::Actors)
+    }
+
+    /// Whether an actor accepts calls from other nodes.
+    pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        !self.0.progress.has_reached(Phase::Refuse)
+            || !self.is_draining()
+            || self.is_exempt_from_drain(cell)
+            || self.has_standby(&**cell)
+    }
+
+    fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        cell.core().is_exempt_from_drain.load(Ordering::Relaxed) || self.is_service(cell)
+    }
+
+    /// Whether an actor is a singleton under a local supervisor, and has a standby on a node that is not leaving.
+    fn has_standby(&self, cell: &dyn AnyCell) -> bool {
+        let core = cell.core();
+        let is_local_child = core.is_supervised() && core.parent().is_some_and(AnyPid::is_local);
+        let handoff = is_local_child.then(|| core.handoff()).flatten();
+        let Some(((_, name), registry)) = handoff.and_then(|it| it.name()).zip(self.registry())
+        else {
+            return false;
+        };
+        let candidates = registry.candidates(self, &name);
+        candidates.iter().any(|(supervisor, _)| !self.bind(supervisor).is_on_leaving_node())
+    }
+
+    /// Whether the shutdown is over, or has reached its deadline.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_released(&self) -> bool {
+        self.0.progress.has_reached(Phase::Released)
+    }
+
+    /// Whether the node is shutting down, and began its shutdown with a drain.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.own_peer().is_leaving.load(Ordering::Acquire)
+    }
+
+    /// If this node is draining, tells the peer so.
+    pub(in crate::node) fn send_leaving(&self, peer: &Arc<Peer>) {
+        if self.is_draining() {
+            peer.send_notice(LaneKey::of_sender(), &Header::Leaving);
+        }
+    }
+
+    /// Handles the notice that another node is draining. Local actors whose parents are on that node will exit with it,
+    /// so they are withdrawn from their groups.
+    pub(crate) fn on_leaving(&self, peer: &Arc<Peer>) {
+        if peer.is_leaving.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let node = self.clone();
+        let peer = Arc::clone(peer);
+        self.run(async move {
+            let is_on_peer = |parent: &AnyPid| parent.instance() == peer.instance();
+            let bonded = peer.bonded_serials().into_iter().filter_map(|serial| node.cell(serial));
+            let children = bonded.filter(|cell| cell.core().parent().is_some_and(is_on_peer));
+            let children: OrdSet<_> = children.map(|cell| cell.core().pid().serial()).collect();
+            if let Some(registry) = node.registry().filter(|_| !children.is_empty()) {
+                registry.withdraw(&node, &|pid| pid.is_local() && children.contains(&pid.serial()));
+            }
+        });
+    }
+
+    /// Stops accepting work, and finishes the work in progress, within the limits of the [`Schedule`].
+    pub(in crate::node) async fn finish_work(&self) {
+        self.own_peer().is_leaving.store(true, Ordering::Release);
+        let peers = self.nodes().into_iter().chain(self.hidden_nodes());
+        for peer in peers.filter_map(|peer| self.connected_peer(&peer)) {
+            self.send_leaving(&peer);
+        }
+
+        let node = self.clone();
+        let mut first_work = self.run(async move { node.finish_first_work().await });
+        let finish = async {
+            let _ = (&mut first_work).await;
+            self.finish_work_before_moves().await;
+        };
+        self.drain_phase(Phase::Finish, first(finish, self.until_moves_are_urgent())).await;
+
+        let withdraw = async {
+            if let Some(registry) = self.registry() {
+                registry.withdraw(self, &AnyPid::is_on_leaving_node);
+            }
+        };
+        self.drain_phase(Phase::Move, withdraw).await;
+        self.drain_phase(Phase::Confirm, self.wait_for_peer_acks()).await;
+
+        // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
+        let mut dispatchers = self.movable_singletons();
+        dispatchers.retain(|cell| self.is_exempt_from_drain(cell));
+        let tasks = async {
+            self.hand_over(&dispatchers).await;
+            if !first_work.is_finished() {
+                let _ = (&mut first_work).await;
+            }
+        };
+        let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
+        first_work.abort();
+
+        let is_work_done = self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        if is_work_done && !are_tasks_done {
+            // The last jobs may have sent messages after the actors were quiet.
+            self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
+        }
+
+        // If the work was cut off, the singletons must not wait for the actors that stop before them.
+        let mut singletons = self.movable_singletons();
+        singletons.retain(|cell| !self.is_exempt_from_drain(cell));
+        drop(self.hand_over(&singletons));
+    }
+
+    /// Waits for the work that was under way when the drain began. It may need calls from other nodes.
+    async fn finish_first_work(&self) {
+        self.timeout(LINGER, pending::<()>()).await;
+        self.0.requests.until_finished().await;
+        let actors = self.program_actors();
+        let watch = Watch::new(Scope::Node);
+        for cell in &actors {
+            watch.enrol(cell);
+        }
+        watch.run_round(self).await;
+        self.wait_for_postponed(actors).await;
+    }
+
+    /// Lets keyed actors stay for the rest of the accepted work, unless other nodes add to it, which only later phases stop.
+    async fn finish_work_before_moves(&self) {
+        let actors = self.program_actors();
+        let mut handoffs = actors.iter().filter_map(|cell| cell.core().handoff());
+        if !self.nodes().is_empty() && handoffs.any(|handoff| handoff.recipient().kind.is_some()) {
+            first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;
+        }
+    }
+
+    /// Completes when the work under way is slow, and another node sends more to a keyed actor or a singleton. Only a move
+    /// stops those from accepting work, so the singletons that owe replies then begin to move.
+    async fn until_moves_are_urgent(&self) {
+        self.timeout(SLOW_WORK_MIN, pending::<()>()).await;
+        let mut routed = self.program_actors();
+        routed.retain(|cell| cell.core().handoff().is_some());
+        self.until_remote_message(&routed).await;
+
+        routed.retain(|cell| {
+            self.has_standby(&**cell)
+                && cell.core().handoff().is_some_and(|handoff| handoff.owes_replies())
+        });
+        drop(self.hand_over(&routed));
+    }
+
+    /// Runs a phase until its limit, and returns whether it has finished. Even without any time, the phase is polled once.
+    async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) -> bool {
+        let is_last = phase == Phase::Refuse;
+        let limit: Limit = if is_last { Schedule::end_of_work } else { Schedule::end_of_admission };
+        let cut_off = async {
+            self.state_waiters().until_due(|| self.instant_of(limit)).await;
+
+            let (node, phase) = (self.name(), self.0.progress.phase());
+            let step = *self.0.progress.step.lock();
+            if is_last {
+                let busy = busy_types(&self.program_actors());
+                tracing::warn!(target: LOG_TARGET, %node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
+            } else {
+                tracing::info!(target: LOG_TARGET, %node, phase, step, "a phase of the drain is late; its work continues during the next phase");
+            }
+            false
+        };
+        let finish = async {
+            self.run_phase(phase, own).await;
+            true
+        };
+        first(finish, cut_off).await
+    }
+
+    /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
+    /// move earlier if other nodes keep giving them work.
+    async fn finish_accepted_work(&self) {
+        // The reader of a session may just have admitted a call.
+        self.timeout(POLL_INTERVAL, pending::<()>()).await;
+
+        let watched = self.movable_singletons();
+        first(self.until_program_is_quiet(), self.until_remote_message(&watched)).await;
+
+        let singletons = self.movable_singletons();
+        if !singletons.is_empty() || !watched.is_empty() {
+            self.hand_over(&singletons).await;
+            self.until_program_is_quiet().await;
+        }
+    }
+
+    async fn until_program_is_quiet(&self) {
+        self.0.requests.until_finished().await;
+        self.until_quiet(Scope::Node, &|| Some(self.program_actors()), None).await;
+    }
+
+    /// Waits until another node sends a message to one of these actors.
+    async fn until_remote_message(&self, actors: &Members) {
+        let watch = Watch::new(Scope::Node);
+        watch.add(actors);
+        while !watch.has_remote_senders() {
+            self.timeout(LINGER, pending::<()>()).await;
+        }
+    }
+
+    fn movable_singletons(&self) -> Members {
+        self.actors().into_iter().filter(|cell| self.has_standby(&**cell)).collect()
+    }
+
+    /// Lets singletons answer the calls that they have accepted, and exit. The result waits for their exits.
+    fn hand_over(&self, singletons: &Members) -> impl Future<Output = ()> + use<> {
+        let exited = all_exited(singletons);
+        for cell in singletons.iter().filter(|cell| !cell.core().is_exiting()) {
+            cell.hand_over(self.drain_time_left().max(SHUTDOWN_GRACE));
+        }
+        exited
+    }
+
+    /// Waits until no more calls come for the names and groups that this node has given up.
+    pub(in crate::node) async fn wait_for_peer_acks(&self) {
+        let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
+        self.state_waiters().within(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
+        self.timeout(LINGER, pending::<()>()).await;
+    }
+
+    /// Waits until the successors of the actors that have exited have received their handoff state. A node that has
+    /// gone silent during the shutdown is waited for too, because it may be a successor that is only paused.
+    pub(in crate::node) async fn wait_for_handoffs(&self, sessions_ended_before: u64) {
+        let Some(registry) = self.registry().filter(|_| self.has_had_peers()) else { return };
+        let end = Instant::now() + HAND_ON_WAIT_MAX;
+        let mut unwanted_since = None;
+        let due = || {
+            if registry.count_values(self) == 0 {
+                return Some(Instant::now());
+            }
+            if registry.is_handing_on(self) || self.has_silent_node_since(sessions_ended_before) {
+                unwanted_since = None;
+                return Some(end);
+            }
+            Some(end.min(*unwanted_since.get_or_insert_with(Instant::now) + SUCCESSOR_WAIT_MAX))
+        };
+        self.state_waiters().until_due(due).await;
+    }
+
+    /// Waits until these actors have no postponed messages, or their number has not fallen for the default call timeout.
+    async fn wait_for_postponed(&self, mut actors: Members) {
+        actors.retain(|cell| cell.fill().postponed > 0);
+        let mut fewest = u64::MAX;
+        let mut progress_at = Instant::now();
+        while progress_at.elapsed() < CALL_TIMEOUT_DEFAULT {
+            let count: u64 = actors.iter().map(|cell| cell.fill().postponed).sum();
+            if count == 0 {
+                return;
+            }
+            if count < fewest {
+                fewest = count;
+                progress_at = Instant::now();
+            }
+            self.timeout(POLL_INTERVAL, pending::<()>()).await;
+        }
+    }
+
+    /// Returns the program's actors: all but the node's built-in services, and those of extensions.
+    fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
+        self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
+    }
+}

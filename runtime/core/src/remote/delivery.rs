@@ -1,0 +1,237 @@
+//! Decodes messages from other nodes, and puts them into the actor's mailbox.
+
+use std::sync::Arc;
+
+use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, ActorRecord};
+use crate::call::reply::{RemoteCall, RemoteReply, ReplyTo};
+use crate::codec::{Check, Encoding, MethodKey};
+use crate::diagnostics::problems::Loss;
+use crate::error::CallError;
+use crate::interface::table::Found;
+use crate::mailbox::{Arrival, Arrived, Item, Overflow, Verdict};
+use crate::message::erased::{self, ActorType, AnyMessage, DECODERS_PER_METHOD};
+use crate::node::Node;
+use crate::remote::backpressure::ReceiverKey;
+use crate::remote::decoding::{self, Source};
+use crate::remote::evolving::Resolved;
+use crate::remote::peer::Peer;
+use crate::routing::dead_letters::DeadLetterReason;
+
+const LOG_TARGET: &str = "starlings_runtime::life::arrival";
+
+/// Ends the text of the error for a message whose key the actor lacks.
+pub(crate) const NO_SUCH_METHOD: &str =
+    "has no method with this name and signature on the receiving node";
+
+/// An encoded message: its method and its arguments.
+#[derive(Clone, Copy)]
+pub(crate) struct Cast<'a> {
+    pub(crate) key: MethodKey,
+    /// The method's schema check. It is empty if the sender has already compared it with this node's greeting.
+    pub(crate) check: Check<'a>,
+    pub(crate) payload: &'a [u8],
+}
+
+/// Encoded messages from one peer to one actor.
+pub(crate) struct Delivery<'a> {
+    source: Source<'a>,
+    casts: &'a [Cast<'a>],
+    /// Set if the only message is a call.
+    back: Option<RemoteReply>,
+    /// The receiver that the peer is told to pause if the mailbox is full. Without one, the overflow policy applies.
+    paused: Option<ReceiverKey>,
+    /// Called for each message that is not accepted.
+    on_refused: &'a mut dyn FnMut(CallError),
+}
+
+/// Decodes the arguments of the method with this index, and keeps the message.
+type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
+
+impl<A: Actor> ActorCell<A> {
+    pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
+        let mut messages = Arrived::with_capacity(delivery.casts.len());
+        let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
+            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            Ok(())
+        });
+        let Some(key) = delivery.paused else {
+            if let Some(item) = messages.pop()
+                && let Some(message) = item.into_message()
+                && let Err(refused) = self.offer(message, bytes)
+            {
+                (delivery.on_refused)(self.refused(refused).into());
+            }
+            return Verdict::Go;
+        };
+        let arrival = Arrival {
+            peer: delivery.source.from,
+            key,
+            bytes,
+            casts: delivery.casts,
+            actor: ActorType::of::<A>(),
+        };
+        let verdict = self.mailbox.push_arrived(&mut messages, &arrival);
+        delivery.refuse_unaccepted(messages.len());
+        verdict
+    }
+}
+
+impl Delivery<'_> {
+    /// Decodes the messages, and returns their size.
+    fn decode(&mut self, actor: &ActorType, keep: Decode<'_>) -> usize {
+        decoding::decode_from(self.source, || {
+            // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
+            let mut bytes = if self.back.is_some() { size_of::<RemoteCall>() } else { 0 };
+            for cast in self.casts {
+                match decode(actor, *cast, self.back.take(), keep) {
+                    Ok(()) => bytes += cast.payload.len(),
+                    Err(error) => (self.on_refused)(error),
+                }
+            }
+            bytes
+        })
+    }
+
+    #[inline]
+    fn refuse_unaccepted(&mut self, count: usize) {
+        (0..count).for_each(|_| (self.on_refused)(CallError::NoProc));
+    }
+}
+
+impl dyn ActorRecord {
+    /// Decodes and enqueues casts, in order. Casts that do not decode are counted and dropped. Without a receiver to pause,
+    /// so are those that find the mailbox full.
+    pub(crate) fn take_casts(
+        &self,
+        source: Source<'_>,
+        to: Option<ReceiverKey>,
+        casts: &[Cast<'_>],
+    ) -> Verdict {
+        let paused = to.filter(|_| !self.drops_messages());
+        let on_refused = &mut |error| self.note_refused(source, &error);
+        if paused.is_some() {
+            return self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+        }
+        for casts in casts.chunks(1) {
+            self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+        }
+        Verdict::Go
+    }
+
+    /// Decodes and enqueues a call. Errors are sent to the caller.
+    pub(crate) fn take_call(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        call: Cast<'_>,
+        back: &Arc<RemoteCall>,
+    ) -> Verdict {
+        match self.take_one(source, to, call, Some(RemoteReply(Arc::clone(back)))) {
+            Ok(verdict) => {
+                back.enqueued();
+                verdict
+            }
+            Err(error) => {
+                back.refuse(error);
+                Verdict::Go
+            }
+        }
+    }
+
+    /// Decodes and enqueues a cast whose sender wants it back if the mailbox is closed. Returns `None` in that case.
+    pub(crate) fn take_returnable(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        cast: Cast<'_>,
+    ) -> Option<Verdict> {
+        let error = match self.take_one(source, to, cast, None) {
+            Ok(verdict) => return Some(verdict),
+            Err(CallError::NoProc) => return None,
+            Err(error) => error,
+        };
+        if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff()) {
+            source.node.counters().note_refused();
+            let reason = DeadLetterReason::BadMessage(why.clone());
+            source.node.report_dead_letter(handoff.recipient(), "", &reason);
+        } else {
+            self.note_refused(source, &error);
+        }
+        Some(Verdict::Go)
+    }
+
+    #[inline]
+    fn take_one(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        cast: Cast<'_>,
+        back: Option<RemoteReply>,
+    ) -> Result<Verdict, CallError> {
+        let (paused, mut refusal) = (Some(to).filter(|_| !self.drops_messages()), None);
+        let on_refused = &mut |error| refusal = Some(error);
+        let verdict =
+            self.accept(&mut Delivery { source, casts: &[cast], back, paused, on_refused });
+        refusal.map_or(Ok(verdict), Err)
+    }
+
+    /// Whether the overflow policy drops messages. Under any other policy, a full mailbox still accepts messages from other
+    /// nodes, and tells their senders to pause.
+    fn drops_messages(&self) -> bool {
+        matches!(self.actor_type().overflow, Overflow::DropOldest | Overflow::DropNewest)
+    }
+
+    #[cold]
+    fn note_refused(&self, source: Source<'_>, error: &CallError) {
+        source.node.counters().note_refused();
+        let peer = &source.from.instance().node;
+        // A full mailbox has reported the loss itself.
+        if *error == CallError::NoProc {
+            self.report_loss(Loss::Exiting, 1, &format_args!("sent by {peer}"));
+        } else if *error != CallError::Overloaded {
+            self.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
+        }
+        let pid = self.core().pid();
+        tracing::debug!(target: LOG_TARGET, node = %source.node.name(), %pid, %error, "dropped a cast from another node");
+    }
+}
+
+/// Decodes a cast that is not addressed to a mailbox, because a peer has returned it or it comes from a backlog.
+pub(crate) fn decode_cast(
+    actor: &ActorType,
+    node: &Node,
+    from: &Arc<Peer>,
+    cast: Cast<'_>,
+) -> Result<Box<dyn AnyMessage>, CallError> {
+    let mut message = None;
+    let keep: Decode<'_> =
+        &mut |method, payload, _| (actor.decode)(method, payload).map(|it| message = Some(it));
+    decoding::decode_from(Source { node, from }, || decode(actor, cast, None, keep))?;
+    message.ok_or(CallError::NoProc)
+}
+
+#[inline]
+fn decode(
+    actor: &ActorType,
+    cast: Cast<'_>,
+    back: Option<RemoteReply>,
+    keep: Decode<'_>,
+) -> Result<(), CallError> {
+    let Some(Found { among, first, resolved }) = actor.resolve(cast) else {
+        return Err(CallError::BadMessage(format!("{} {NO_SUCH_METHOD}", (actor.name)())));
+    };
+
+    let Resolved { mut index, encoding, arguments } = resolved;
+    index += first * DECODERS_PER_METHOD;
+    if encoding == Encoding::Positional {
+        index += (among.methods)().len();
+    }
+    if encoding != Encoding::Declared
+        && let Some(back) = &back
+    {
+        back.0.set_encoding(encoding);
+    }
+    decoding::decode_value(|| keep(index, arguments, ReplyTo(back)))
+        .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
+}

@@ -1,0 +1,77 @@
+//! A local spawn that returns its pid before `init` has run.
+
+use std::sync::Arc;
+
+use super::{Options, Spawn};
+use crate::actor::Actor;
+use crate::actor::cell::ActorCell;
+use crate::actor::lifecycle::Core;
+use crate::actor::start_and_exit::ExitReporter;
+use crate::error::SpawnError;
+use crate::node::Node;
+use crate::panics::discard;
+use crate::pid::Pid;
+use crate::reason::ExitReason;
+use crate::spawn::outcome::{Answer, SpawnReply, bind_parent};
+
+impl<A: Actor> Spawn<A> {
+    /// Starts the actor on this node, and returns its pid at once, without waiting for `init`.
+    ///
+    /// Use it in a synchronous handler, or to start many actors whose `init`s run concurrently. Messages are queued until
+    /// `init` has returned. The actor has its link, monitor and names when this method returns, and joins its groups after
+    /// `init`.
+    ///
+    /// A failed start is an exit, which links and monitors report, and which fails the queued calls with `Down`. If `init`
+    /// fails, its error is the exit reason. Otherwise the reason is an `ExitReason::Error` with the text of the
+    /// [`SpawnError`]: `init` has exceeded its timeout, the node is shutting down, a name is taken, even by an actor that is
+    /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
+    pub fn start(self) -> Pid<A> {
+        let Self { node, on, args, parent, mut options, .. } = self;
+        let refusal =
+            if let Some(Err(error)) = options.if_set().map(|it| it.settle_parent(&node, parent)) {
+                options.parent = None;
+                Some(error)
+            } else if let Some(peer) = on.filter(|peer| peer != node.name()) {
+                let why = format!("a spawn on another node, here {peer}, must be awaited");
+                Some(SpawnError::BadArguments(why))
+            } else {
+                (node.is_closing() && !node.starts_while_closing(&options))
+                    .then_some(SpawnError::ShuttingDown)
+            };
+        let cell = node.add_endpoint(|pid| ActorCell::<A>::new(&node, pid, &options));
+        let pid = Pid::local(Arc::clone(&cell));
+        bind(&node, cell.core(), &options);
+        if let Some(options) = options.if_set() {
+            options.monitor = None;
+        }
+        let reply = SpawnReply { options, answer: Answer::Nobody };
+        if let Some(error) = refusal {
+            discard(args);
+            node.counters().note_spawned();
+            ExitReporter::new(node, cell, reply).fail((error, ExitReason::Killed));
+        } else {
+            node.start_in(cell, args, reply);
+        }
+        pid
+    }
+}
+
+impl SpawnReply {
+    /// If nobody receives the error of a failed start, returns an exit reason that describes the error.
+    pub(crate) fn exit_reason(&self, error: &SpawnError) -> Option<ExitReason> {
+        let is_needed = matches!(self.answer, Answer::Nobody);
+        (is_needed && !matches!(error, SpawnError::InitFailed(_))).then(|| ExitReason::error(error))
+    }
+}
+
+/// Installs both halves of the bonds with the parent before the child runs, so that the parent learns why a start failed.
+fn bind(node: &Node, child: &Core, options: &Options) {
+    let Some(parent) = &options.parent else { return };
+    if options.link {
+        let _ = child.with_bonds(|bonds| bonds.link(parent.clone()));
+    }
+    if let Some(monitor) = options.monitor {
+        let _ = child.with_bonds(|bonds| bonds.add_watcher(parent.clone(), monitor));
+    }
+    bind_parent(node, options, child.pid());
+}

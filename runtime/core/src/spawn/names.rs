@@ -1,0 +1,114 @@
+//! The names and process groups that a spawn gives its actor, and their form on the wire.
+
+use crate::codec;
+use crate::node::registry::{GroupName, OnConflict};
+
+/// What an actor can be found by. It has its names before its `init` runs, and joins its groups afterwards.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SpawnNames {
+    /// A name on the actor's own node.
+    pub(crate) local: Option<String>,
+    pub(crate) cluster: Option<ClusterName>,
+    pub(crate) groups: Vec<GroupName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ClusterName {
+    /// A name of the registry, which each side of a partition may give away.
+    Registered(String, OnConflict),
+    /// A name that a quorum agrees on before `init`. It is never sent to another node.
+    Strong(String),
+}
+
+/// The two fields that a spawn request and a sent child spec have for [`SpawnNames`]: one name and one group.
+pub(crate) type SentNames = (Option<String>, Option<GroupName>);
+
+/// The prefixes of cluster names. They are part of the wire format, and must not change.
+const PREFIXES: [(&str, OnConflict); 2] =
+    [("\u{1}cluster:", OnConflict::Exit), ("\u{1}cluster-notify:", OnConflict::Notify)];
+
+/// The prefix of a name field that holds several names and groups: an encoded [`Several`], with one character for each
+/// byte.
+const SEVERAL: &str = "\u{1}several:";
+
+type Several = (Vec<String>, Vec<GroupName>);
+
+impl ClusterName {
+    pub(crate) fn as_str(&self) -> &str {
+        let (Self::Registered(name, _) | Self::Strong(name)) = self;
+        name
+    }
+}
+
+impl SpawnNames {
+    /// Adds a group, unless it is there already.
+    pub(crate) fn join(&mut self, group: GroupName) {
+        if !self.groups.contains(&group) {
+            self.groups.push(group);
+        }
+    }
+
+    /// Whether the names fit into [`SentNames`] without [`SEVERAL`].
+    fn is_plain(&self) -> bool {
+        self.groups.len() <= 1 && (self.local.is_none() || self.cluster.is_none())
+    }
+
+    /// Returns the wire form, or `None` if there is a strong name.
+    pub(crate) fn encode(&self) -> Option<SentNames> {
+        let mut names = Vec::from_iter(self.local.clone());
+        match &self.cluster {
+            Some(ClusterName::Registered(name, on_conflict)) => {
+                let (prefix, _) = PREFIXES.iter().find(|(_, it)| it == on_conflict)?;
+                names.push(format!("{prefix}{name}"));
+            }
+            Some(ClusterName::Strong(_)) => return None,
+            None => {}
+        }
+        if self.is_plain() {
+            return Some((names.pop(), self.groups.first().cloned()));
+        }
+        let mut bytes = SEVERAL.as_bytes().to_vec();
+        codec::append(&(names, &self.groups), &mut bytes).ok()?;
+        Some((Some(bytes.into_iter().map(char::from).collect()), None))
+    }
+
+    pub(crate) fn decode((name, group): SentNames) -> Self {
+        let several = name.as_deref().and_then(decode_several);
+        let (names, groups) =
+            several.unwrap_or_else(|| (Vec::from_iter(name), Vec::from_iter(group)));
+        let mut this = Self { groups, ..Self::default() };
+        for name in names {
+            let in_cluster = |(prefix, on_conflict): (&str, _)| {
+                Some(ClusterName::Registered(name.strip_prefix(prefix)?.to_owned(), on_conflict))
+            };
+            match PREFIXES.into_iter().find_map(in_cluster) {
+                Some(name) => this.cluster = Some(name),
+                None => this.local = Some(name),
+            }
+        }
+        this
+    }
+}
+
+fn decode_several(name: &str) -> Option<Several> {
+    let bytes = name.strip_prefix(SEVERAL)?.chars().map(|it| u8::try_from(it).ok());
+    codec::decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decode_undoes_encode_and_plain_names_keep_their_form() {
+        let group = |name: &str| (None, name.to_owned());
+        let cluster = Some(ClusterName::Registered("c".to_owned(), OnConflict::Exit));
+        let mut names = SpawnNames { local: None, cluster, groups: vec![group("g")] };
+        assert_eq!(names.encode(), Some((Some("\u{1}cluster:c".to_owned()), Some(group("g")))));
+        names.local = Some("l".to_owned());
+        let several = "\u{1}several:\u{2}\u{1}l\n\u{1}cluster:c\u{1}\0\u{1}g";
+        assert_eq!(names.encode(), Some((Some(several.to_owned()), None)));
+        names.join((Some("größe".to_owned()), "x".repeat(200)));
+        assert_eq!(names.encode().map(SpawnNames::decode), Some(names));
+    }
+}

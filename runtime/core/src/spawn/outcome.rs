@@ -1,0 +1,369 @@
+//! Handles the outcome of a spawn: installs the child's bonds, and answers the spawner.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use tokio::sync::oneshot;
+
+use crate::actor::cell::AnyCell;
+use crate::actor::lifecycle::Core;
+use crate::error::SpawnError;
+use crate::hosting::keyed_start::OnStart;
+use crate::lazy::LazyBox;
+use crate::links::signal::Signal;
+use crate::node::Node;
+use crate::panics;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+use crate::remote::carrier::LaneKey;
+use crate::remote::idle_sessions::Hold;
+use crate::remote::limits::{ACTOR, Permit};
+use crate::remote::peer::Peer;
+use crate::remote::wire::{CallRef, Header};
+use crate::spawn::Options;
+
+/// A child that its spawner has not received yet. If this is dropped before it is claimed, the spawner has given up, so
+/// the child is killed and the parent's bonds with it are removed.
+#[derive(Debug)]
+pub(crate) struct PendingChild(Option<(AnyPid, LazyBox<Options>)>);
+
+impl PendingChild {
+    pub(crate) fn claim(mut self) -> AnyPid {
+        match self.0.take() {
+            Some((pid, _)) => pid,
+            None => unreachable!("it is claimed once"),
+        }
+    }
+}
+
+impl Drop for PendingChild {
+    fn drop(&mut self) {
+        if let Some((pid, options)) = self.0.take()
+            && let Some(node) = pid.home().owner()
+        {
+            // Remove the parent's bonds first, so that the child's exit does not reach the parent.
+            unbind_parent(&node, &options, &pid);
+            node.signal(&pid, Signal::Kill);
+        }
+    }
+}
+
+/// The sending end of the channel on which a local spawner waits for the reply.
+type ReplySender = oneshot::Sender<Result<PendingChild, SpawnError>>;
+
+/// The spawner's end of that channel.
+pub(crate) type SpawnReceiver = oneshot::Receiver<Result<PendingChild, SpawnError>>;
+
+/// Where the outcome of a spawn goes, and the bonds to install if there is a child.
+pub(crate) struct SpawnReply {
+    pub(crate) options: LazyBox<Options>,
+    pub(crate) answer: Answer,
+}
+
+pub(crate) enum Answer {
+    /// The spawner has called `start_actor`, and takes the child from its return value. Most children have started by
+    /// then, and need no channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
+    Returned,
+    /// The spawner has the pid and its bonds already, so a failed start is an exit. See `Spawn::start`.
+    Nobody,
+    Local(ReplySender),
+    /// Boxed to keep the actor's task small.
+    Remote(Box<RemoteSpawner>),
+    /// The host of a keyed actor. The callback is boxed a second time, so that this variant is no larger than the
+    /// others.
+    Host(Box<OnStart>),
+}
+
+/// A spawner on another node.
+pub(crate) struct RemoteSpawner {
+    pub(crate) peer: Arc<Peer>,
+    pub(crate) call: CallRef,
+    /// Keeps the session open, because even a spawner that has given up must receive the child in order to kill it.
+    pub(crate) _session: Hold,
+    /// The actor takes this permit, and holds it until it exits.
+    pub(crate) permit: Permit<ACTOR>,
+}
+
+impl SpawnReply {
+    /// Creates a reply for a spawner on this node that waits on a channel for every outcome.
+    pub(crate) fn with_channel(options: LazyBox<Options>) -> (Self, SpawnReceiver) {
+        let (sender, born) = oneshot::channel();
+        (Self { options, answer: Answer::Local(sender) }, born)
+    }
+
+    /// Whether the spawner waits on this node, so that `init` may begin in its task.
+    pub(crate) fn is_awaited(&self) -> bool {
+        matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.apart
+    }
+
+    /// Whether a success needs no further step, because the spawner is still on the stack and has set no option.
+    #[inline]
+    pub(crate) fn needs_no_answer(&self) -> bool {
+        matches!(self.answer, Answer::Returned) && !self.options.is_set()
+    }
+
+    /// Opens a channel for the outcome, if the spawner has none yet.
+    pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
+        matches!(self.answer, Answer::Returned).then(|| {
+            let (sender, born) = oneshot::channel();
+            self.answer = Answer::Local(sender);
+            born
+        })
+    }
+
+    /// Returns `Ready` when a spawner on this node has given up.
+    pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match &mut self.answer {
+            Answer::Local(sender) => sender.poll_closed(cx),
+            Answer::Returned | Answer::Nobody | Answer::Remote(_) | Answer::Host(_) => {
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Called when the child has started. Installs both halves of its bonds, then answers the spawner.
+    pub(crate) fn succeed(self, node: &Node, child: &dyn AnyCell) {
+        let Self { mut options, answer } = self;
+        let pid = child.core().pid();
+        let core = child.core();
+        let parent = options.parent.clone().filter(|_| options.link);
+        let has_unlinked =
+            |parent: &AnyPid| core.with_bonds(|bonds| bonds.is_unlinked(parent)).unwrap_or(false);
+        if parent.as_ref().is_some_and(has_unlinked) {
+            options.link = false;
+        }
+        if let Some(parent) = &options.parent {
+            if let Some(monitor) = options.monitor {
+                let _ = core.with_bonds(|bonds| bonds.add_watcher(parent.clone(), monitor));
+            }
+            node.bond(pid, parent);
+        }
+        // Runs once the parent has its half of the link. One of the two may have unlinked before that, in which case
+        // this removes the parent's half again.
+        let repair_link = || {
+            if let Some(parent) = parent.filter(has_unlinked) {
+                node.signal_by(core.lane(), &parent, unlink_parent_half(node, core, &parent));
+            }
+        };
+        match answer {
+            Answer::Returned => {
+                bind_parent(node, &options, pid);
+                repair_link();
+            }
+            Answer::Local(sender) => {
+                let parent = bind_parent(node, &options, pid);
+                // Do this before the parent learns of the child, because any later change to the link is the parent's
+                // own decision.
+                repair_link();
+                if let Some(pending_child) = deliver_child(options, pid.clone(), parent) {
+                    // If the spawner has given up, the pending child is dropped here, which kills it.
+                    panics::send_answer(sender, Ok(pending_child));
+                }
+            }
+            Answer::Nobody => {}
+            Answer::Host(on_start) => on_start(Ok(pid)),
+            Answer::Remote(asker) => {
+                let header = Header::Spawned { call: asker.call, serial: pid.serial() };
+                let sent = asker.peer.answer(core.lane(), &header, &mut |_| Ok(()));
+                if sent.is_err() {
+                    // The parent's node was lost before this child's bond with it was recorded.
+                    forget_parent(core, &options);
+                }
+                repair_link();
+            }
+        }
+    }
+
+    /// Reports to the spawner that the spawn has failed.
+    pub(crate) fn fail(self, error: SpawnError) {
+        match self.answer {
+            // `Returned` happens only while a panic unwinds through the spawner.
+            Answer::Returned | Answer::Nobody => {}
+            Answer::Local(sender) => panics::send_answer(sender, Err(error)),
+            Answer::Host(on_start) => on_start(Err(error)),
+            Answer::Remote(asker) => {
+                let header = Header::SpawnFailed { call: asker.call, error };
+                let lane = LaneKey::of_sender();
+                let _ = asker.peer.answer(lane, &header, &mut |_| Ok(()));
+            }
+        }
+    }
+}
+
+/// Returns the signal that removes the half of a link that only the parent has. Link signals from the parent are
+/// ignored until it has acknowledged this signal.
+fn unlink_parent_half(node: &Node, core: &Core, parent: &AnyPid) -> Signal {
+    let unlink = node.next_ref();
+    let _ = core.with_bonds(|bonds| {
+        bonds.link(parent.clone());
+        bonds.unlink(parent, unlink)
+    });
+    Signal::Unlink { from: core.pid().clone(), unlink }
+}
+
+/// Handles the loss of the parent's node: kills a linked child, and removes the parent's monitor.
+fn forget_parent(core: &Core, options: &Options) {
+    if options.link {
+        core.kill(ExitReason::NoConnection);
+    }
+    if let Some((parent, monitor)) = options.parent.as_ref().zip(options.monitor) {
+        let _ = core.with_bonds(|bonds| bonds.remove_watcher(parent.clone(), monitor));
+    }
+}
+
+/// Removes the parent's half of the bonds, as if it had never existed.
+fn unbind_parent(node: &Node, options: &Options, child: &AnyPid) {
+    let parent = options.parent.as_ref().filter(|parent| parent.is_local());
+    if let Some(cell) = parent.and_then(|parent| node.cell(parent.serial())) {
+        let _ = cell.core().with_bonds(|bonds| bonds.forget(child, options.monitor));
+    }
+}
+
+/// Installs the parent's half of the bonds, then calls [`deliver_child`]. Later signals from the child can arrive only
+/// after this has returned.
+pub(crate) fn bind_and_deliver_child(
+    node: &Node,
+    options: LazyBox<Options>,
+    child: AnyPid,
+) -> Option<PendingChild> {
+    let parent = bind_parent(node, &options, &child);
+    deliver_child(options, child, parent)
+}
+
+/// Delivers the child to a parent that receives the reply as an event. For any other spawner, returns the child.
+fn deliver_child(
+    mut options: LazyBox<Options>,
+    child: AnyPid,
+    parent: Option<Arc<dyn AnyCell>>,
+) -> Option<PendingChild> {
+    let Some(request) = options.if_set().and_then(|it| it.request.take()) else {
+        return Some(PendingChild(Some((child, options))));
+    };
+    // If there is no parent, the pending child is dropped here, which kills it.
+    let pending_child = PendingChild(Some((child.clone(), options)));
+    request.on_started(&*parent?, &child, pending_child);
+    None
+}
+
+/// Installs the parent's half of the bonds that the spawn requested. Returns the parent, if it is on this node.
+pub(super) fn bind_parent(
+    node: &Node,
+    options: &Options,
+    child: &AnyPid,
+) -> Option<Arc<dyn AnyCell>> {
+    let parent = options.parent.as_ref()?;
+    let cell = node.cell(parent.serial()).filter(|_| parent.is_local());
+    let bound = cell.as_ref().map(|cell| {
+        cell.core().with_bonds(|bonds| {
+            if options.link {
+                // Handle this as if the child had sent a link signal, because the parent may have learned of the child
+                // in another way, and may have unlinked already.
+                bonds.handle(parent, Signal::Link { from: child.clone() });
+            }
+            if options.supervised {
+                bonds.hold(child.clone());
+            }
+            if let Some(monitor) = options.monitor {
+                bonds.monitor(monitor, child.clone());
+            }
+        })
+    });
+    if matches!(bound, Some(Ok(()))) {
+        node.bond(parent, child);
+    } else if options.link {
+        node.signal_by(LaneKey::of_actor(parent.serial()), child, Signal::no_proc_exit(parent));
+    }
+    cell
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::IntoFuture as _;
+    use std::sync::Barrier;
+
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::actor::message_loop::ActorTask;
+    use crate::testing::{DEADLINE, node};
+
+    struct Empty;
+
+    #[crate::actor(crate = crate)]
+    impl Empty {
+        fn init() -> Self {
+            Self
+        }
+    }
+
+    /// Its `init` meets the test twice: when it begins, and before it returns.
+    struct Paced;
+
+    #[crate::actor(crate = crate)]
+    impl Paced {
+        fn init(test: Arc<Barrier>) -> Self {
+            test.wait();
+            test.wait();
+            Self
+        }
+    }
+
+    /// Goal: an unlink that reaches the child just before the parent gets its half of the link leaves neither half behind.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_link_that_is_removed_during_the_spawn_is_gone_on_both_sides() {
+        for is_apart in [false, true] {
+            let node = node();
+            let parent: AnyPid = node.spawn::<Empty>(()).await.unwrap().into();
+            let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
+            let init = Arc::new(Barrier::new(2));
+            let spawn =
+                node.spawn::<Paced>(Arc::clone(&init)).child_of(&parent).name("child").linked();
+            let spawn = if is_apart { spawn.timeout(DEADLINE) } else { spawn };
+            let spawned = tokio::spawn(spawn.monitored().into_future());
+            init.wait();
+            // The start blocks on this lock, after the child's half of the monitor is installed.
+            let spawned = cell(&parent).core().with_bonds(|_| {
+                init.wait();
+                let is_watched = |child: &AnyPid| {
+                    cell(child).core().with_bonds(|it| it.watchers_count() == 1).unwrap()
+                };
+                let began = Instant::now();
+                let child = loop {
+                    if let Some(child) = node.whereis("child").filter(is_watched) {
+                        break child;
+                    }
+                    assert!(began.elapsed() < DEADLINE);
+                    std::thread::yield_now();
+                };
+                let unlink = Signal::Unlink { from: parent.clone(), unlink: node.next_ref() };
+                let _ = cell(&child).core().with_bonds(|it| it.handle(&child, unlink));
+                spawned
+            });
+            let (child, _) = spawned.unwrap().await.unwrap().unwrap();
+            let is_linked = cell(&parent).core().with_bonds(|it| it.is_linked(child.any()));
+            assert!(!is_linked.unwrap(), "apart: {is_apart}");
+        }
+    }
+
+    /// Goal: a task does not grow unnoticed. A message to an idle actor waits for the cache lines of its task: with
+    /// 520 bytes, `group_cast` was a tenth slower than with 432.
+    #[test]
+    fn the_task_of_an_actor_without_state_fits_into_five_cache_lines() {
+        fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
+            size_of::<
+                crate::remote::sender::AsActor<crate::diagnostics::awaiting::Observed<Empty, F>>,
+            >()
+        }
+        let bytes = size_of_output(ActorTask::<Empty>::live);
+        assert!(bytes <= 5 * 64, "{bytes}");
+    }
+
+    /// Goal: neither crosses a size at which it costs more. mimalloc rounds 385 bytes up to 448, and a move of more than
+    /// 128 bytes calls `memcpy`.
+    #[test]
+    fn the_record_of_an_actor_and_the_future_of_a_call_stay_small() {
+        let record = 2 * size_of::<usize>() + size_of::<crate::actor::cell::ActorCell<Empty>>();
+        assert!(record <= 384, "{record}");
+        assert!(size_of::<crate::PendingCall<u64>>() <= 128);
+    }
+}

@@ -1,0 +1,92 @@
+//! The data that a supervisor keeps for a child.
+
+use super::child::ChildSpec;
+use super::placement::Assignment;
+use super::reservations::Reservations;
+use super::restart_state::Slot;
+use crate::identity::NodeId;
+use crate::node::Node;
+use crate::panics::catch_panic;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+
+const LOG_TARGET: &str = "starlings_runtime::supervisor::adopted";
+
+/// A child's spec, its `handover` slot, and the node to which it is assigned.
+#[derive(Debug)]
+pub(super) struct ChildRecord {
+    pub(super) spec: ChildSpec,
+    pub(super) slot: Option<Slot>,
+    /// The child's node. It is set only if the child has a placement, and is starting, running or stopping.
+    pub(super) assignment: Option<Assignment>,
+    /// The latest instance, if it ran on another node.
+    pub(super) previous: Option<RemoteInstance>,
+    /// What has gone wrong since the latest successful start.
+    pub(super) setbacks: Option<Box<Setbacks>>,
+    pub(super) reservations: Option<Box<Reservations>>,
+    /// Whether any start has succeeded.
+    pub(super) has_started: bool,
+}
+
+/// An instance of a child on another node.
+#[derive(Debug, Clone)]
+pub(super) struct RemoteInstance {
+    pub(super) pid: AnyPid,
+    /// The connection epoch in which it started. If that has ended, the instance may be running without its link.
+    pub(super) epoch: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Setbacks {
+    /// The nodes on which the child's first start has failed.
+    pub(super) tried: Vec<NodeId>,
+    /// The panic of the placement function in the current attempt.
+    pub(super) panic: Option<ExitReason>,
+    /// The cause that was logged last.
+    pub(super) logged: String,
+}
+
+impl ChildRecord {
+    pub(super) fn new(spec: ChildSpec, node: &Node) -> Self {
+        let reservations = Reservations::of(&spec, node);
+        let slot = spec.handover.then(Slot::default);
+        Self {
+            spec,
+            slot,
+            assignment: None,
+            previous: None,
+            setbacks: None,
+            reservations,
+            has_started: false,
+        }
+    }
+
+    /// The latest instance, if it may be running on another node without its link.
+    pub(super) fn lost_instance(&self) -> Option<AnyPid> {
+        let lost = self.previous.as_ref().filter(|it| it.epoch != it.pid.home().epoch());
+        lost.map(|instance| instance.pid.clone())
+    }
+
+    /// Drops the record, and logs any panic. The child's arguments and the state that it left for its next instance are
+    /// user values, and a panic in their `Drop` must not crash the supervisor.
+    pub(super) fn discard(self, supervisor: &AnyPid) {
+        let Self { spec, slot, .. } = self;
+        let ChildSpec { id: child, start, encode, placement, .. } = spec;
+        // Drop each value separately, because a second panic during unwinding would abort the process.
+        let dropped = [
+            catch_panic(|| drop(start)),
+            catch_panic(|| drop(encode)),
+            catch_panic(|| drop(placement)),
+            catch_panic(|| drop(slot)),
+        ];
+        if dropped.iter().any(Result::is_err) {
+            tracing::warn!(
+                target: LOG_TARGET,
+                node = %supervisor.node(),
+                %supervisor,
+                child,
+                "caught a panic while dropping a child's arguments or the state kept for its restart"
+            );
+        }
+    }
+}

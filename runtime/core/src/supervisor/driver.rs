@@ -1,0 +1,266 @@
+//! The driver of `proto::supervision`: it passes inputs to the state machine, and performs the outputs.
+
+use std::fmt;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::child::ChildSpec;
+use super::child_record::ChildRecord;
+use super::reports::Report;
+use super::{PendingReply, Supervisor, report_interrupted, send_event};
+use crate::actor::context::Cx;
+use crate::diagnostics::journal::Topic;
+use crate::node::timers::saturating_add;
+use crate::pid::AnyPid;
+use crate::proto::supervision::{
+    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
+};
+
+const LOG_TARGET: &str = "starlings_runtime::supervisor::performing";
+
+/// The event that the supervisor's alarm has fired.
+#[derive(Debug)]
+pub(super) struct Elapsed;
+
+/// Adds an entry about a child to the journal of its supervisor's node.
+pub(super) fn record_in_journal(
+    supervisor: &AnyPid,
+    kind: &'static str,
+    child: &str,
+    why: &dyn fmt::Display,
+) {
+    if let Some(node) = supervisor.home().owner() {
+        node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
+    }
+}
+
+impl Supervisor {
+    pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
+        let pending_pid = spec.may_start_pending.then(|| cx.node().unused_pid());
+        ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
+    }
+
+    pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
+        let key = self.state.next_key();
+        if self.may_be_owned {
+            self.branch.addresses.add(key, &spec, cx.node());
+            if let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown {
+                self.branch.shutdown_times.lock().insert(key, time);
+            }
+        }
+        self.records.insert(key, ChildRecord::new(spec, cx.node()));
+        key
+    }
+
+    /// The child's id, for logs.
+    pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
+        self.records.get(&key).map(|record| record.spec.id.as_str())
+    }
+
+    pub(super) fn submit_request(
+        &mut self,
+        request: Request,
+        pending_reply: PendingReply,
+        cx: &Cx<Self>,
+    ) {
+        self.last_request_id += 1;
+        let request_id = RequestId(self.last_request_id);
+        self.pending_replies.insert(request_id, pending_reply);
+        self.handle_input(Input::Requested(request_id, request), cx);
+    }
+
+    /// Passes one input to the state machine, and performs the outputs.
+    pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
+        let about = self.state.child_of(&input);
+        self.inherit_reservations(&input);
+        self.note_planned_stop(about, &input);
+        let mut outbox = Vec::new();
+        self.state.handle(self.started.elapsed(), input, &mut outbox);
+        if self.state.is_shutting_down() {
+            self.branch.note_stopping();
+        }
+
+        // Do this before performing the outputs, so that the next placement does not count this child.
+        if let Some(key) = about.filter(|key| !self.is_active(*key)) {
+            self.release_assignment(key);
+        }
+        for output in &outbox {
+            if let Output::Finished { key } = output {
+                self.announce_finished(*key);
+            }
+        }
+        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
+        // giving up.
+        self.withdraw_unwanted(about);
+        if let Some(key) = about {
+            self.update_reservations(key, cx.node());
+        }
+
+        let deferrable = self.state.deferrable_start().filter(|key| {
+            !self.affects_election(*key)
+                && !self.records.get(key).is_some_and(ChildRecord::has_inherited)
+        });
+        self.reports.set_started_urgent(deferrable.is_none());
+        for output in outbox {
+            self.perform(output, cx);
+        }
+        if self.may_be_owned {
+            let due = self.state.deadline().filter(|_| self.cancels.is_empty());
+            *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
+        }
+        self.set_alarm(cx);
+    }
+
+    /// Handles all queued reports.
+    pub(super) fn handle_reports(&mut self, cx: &Cx<Self>) {
+        for report in self.reports.take() {
+            match report {
+                Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
+                Report::OwnerChanged(key) => {
+                    self.turns.note_changed(key);
+                    self.start_standby_if_due(key, cx);
+                }
+                Report::FinishedElsewhere(key) => {
+                    self.handle_input(Input::FinishedElsewhere { key }, cx);
+                }
+                Report::Start(input) => {
+                    if let Some(key) = self.state.child_of(&input) {
+                        self.on_start_report(key, input, cx);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Handles reports and deadlines until all initial children have started, or the supervisor has shut down.
+    pub(super) async fn wait_until_started(&mut self, cx: &Cx<Self>) {
+        while !self.state.is_running() && !self.state.has_stopped() {
+            self.wait(cx).await;
+        }
+    }
+
+    /// Handles reports and deadlines until all children have stopped.
+    pub(super) async fn wait_until_stopped(&mut self, cx: &Cx<Self>) {
+        while !self.state.has_stopped() {
+            self.wait(cx).await;
+        }
+    }
+
+    async fn wait(&mut self, cx: &Cx<Self>) {
+        match self.deadline() {
+            Some(_) if self.is_due() => tokio::task::yield_now().await,
+            Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
+            None => self.reports.wait().await,
+        }
+        self.handle_reports(cx);
+        self.run_due_work(cx);
+    }
+
+    /// Handles the alarm. If more work is due than fits in one batch, the supervisor sends itself another `Elapsed`, so
+    /// that the messages that have arrived in the meantime are handled first.
+    pub(super) fn on_alarm(&mut self, cx: &Cx<Self>) {
+        self.alarm_at = None;
+        self.run_due_work(cx);
+        self.set_alarm(cx);
+        if self.is_due() {
+            let _ = send_event(self.reports.supervisor(), Elapsed);
+        }
+    }
+
+    /// Performs one batch of the work that is due.
+    fn run_due_work(&mut self, cx: &Cx<Self>) {
+        let now = self.started.elapsed();
+        let is_due = |deadline: Option<Duration>| deadline.is_some_and(|at| at <= now);
+        if is_due(self.state.deadline()) {
+            self.handle_input(Input::Elapsed, cx);
+        }
+        if is_due(self.stops.deadline()) {
+            self.handle_stop_input(StopInput::Elapsed, cx);
+        }
+        for key in self.turns.due(now) {
+            self.start_standby_if_due(key, cx);
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        self.deadline().is_some_and(|at| at <= Instant::now())
+    }
+
+    fn perform(&mut self, output: Output, cx: &Cx<Self>) {
+        match output {
+            Output::Start { key } => {
+                self.update_reservations(key, cx.node());
+                self.start_child_task(key, cx);
+            }
+            Output::Cancel { key, shutdown } => {
+                if let Some(cancel) = self.cancels.remove(&key) {
+                    let _ = cancel.send(shutdown);
+                }
+            }
+            Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
+            // `handle_input` has announced this already.
+            Output::Finished { .. } => {}
+            Output::Forget { key } => {
+                if !self.has_finished(key) {
+                    self.withdraw(key);
+                }
+                self.release_assignment(key);
+                if let Some(mut record) = self.records.remove(&key) {
+                    self.branch.shutdown_times.lock().remove(&key);
+                    self.branch.addresses.remove(key, &record.spec, cx.node());
+                    self.cancel_reservations(key, &mut record);
+                    record.discard(cx.pid().any());
+                }
+                self.withdraw_if_finish_is_known(key, cx.node());
+            }
+            Output::Answer { request_id, answer } => {
+                if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
+                    pending_reply.answer(answer);
+                }
+            }
+            Output::Exit { reason, cause } => {
+                let node = cx.node().name();
+                let supervisor = cx.pid();
+                if cause == ExitCause::Intensity {
+                    self.branch.note_given_up();
+                    if let Some(cell) = cx.node().cell_of(supervisor.any()) {
+                        report_interrupted(cell.core());
+                    }
+                    self.log_giving_up();
+                }
+                if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
+                    tracing::debug!(target: LOG_TARGET, %node, %supervisor, %reason, ?cause, "supervisor exiting");
+                } else {
+                    tracing::info!(target: LOG_TARGET, %node, %supervisor, %reason, ?cause, "supervisor exiting");
+                }
+                self.exit_reason = Some(reason.clone());
+                cx.stop(reason);
+            }
+        }
+    }
+
+    pub(super) fn is_active(&self, key: ChildKey) -> bool {
+        self.state.children().get(key).is_some_and(|child| child.status.is_active())
+    }
+
+    /// The earliest deadline of `state`, `stops` and `turns`.
+    fn deadline(&self) -> Option<Instant> {
+        let all = [self.state.deadline(), self.stops.deadline(), self.turns.deadline()];
+        all.into_iter().flatten().min().map(|at| saturating_add(self.started, at))
+    }
+
+    /// Sets the alarm to the next deadline. If the deadline has moved later, the alarm is left to fire early and is set
+    /// again then. This avoids resetting it at every exit while many children are stopping.
+    pub(super) fn set_alarm(&mut self, cx: &Cx<Self>) {
+        let at = self.deadline();
+        if at == self.alarm_at || self.alarm_at.is_some_and(|set| at > Some(set)) {
+            return;
+        }
+        let me = cx.pid();
+        self.alarm_at = at;
+        self.alarm.set(cx.node(), at, move || {
+            let _ = send_event(me.any(), Elapsed);
+        });
+    }
+}

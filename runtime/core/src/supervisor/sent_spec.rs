@@ -1,0 +1,107 @@
+//! The serializable form of a child spec, which is sent to a supervisor on another node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::adding::StartChildError;
+use super::child::{ChildSpec, ChildStart};
+use super::placement::Placement;
+use crate::identity::{NodeId, NodeInstance};
+use crate::node::registry::OnConflict;
+use crate::proto::supervision::{Backoff, Restart, Shutdown};
+use crate::spawn::encoded::{EncodedArgs, spawn_encoded_on};
+use crate::spawn::names::SpawnNames;
+
+/// A [`ChildSpec`] as it is sent to another node, with encoded arguments.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SentSpec {
+    id: String,
+    restart: Restart,
+    shutdown: Shutdown,
+    significant: bool,
+    backoff: Option<Backoff>,
+    handover: bool,
+    placement: SentPlacement,
+    start_timeout: Duration,
+    name: Option<String>,
+    group: Option<(Option<String>, String)>,
+    pub(super) child: EncodedArgs,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum SentPlacement {
+    Here,
+    FirstOf(Vec<NodeId>),
+    Spread,
+}
+
+impl ChildSpec {
+    /// Converts the spec to its serializable form.
+    pub(super) fn to_sent(&self) -> Result<SentSpec, StartChildError> {
+        let placement = match &self.placement {
+            Some(Placement::Here) => SentPlacement::Here,
+            Some(Placement::FirstOf(nodes)) => SentPlacement::FirstOf(nodes.clone()),
+            Some(Placement::Spread) => SentPlacement::Spread,
+            Some(Placement::Choose(_)) | None => return Err(StartChildError::StaysHere),
+        };
+        let encode = self
+            .encode
+            .as_ref()
+            .filter(|_| self.on_conflict == OnConflict::Exit && !self.may_start_pending);
+        let encode = encode.ok_or(StartChildError::StaysHere)?;
+        let (name, group) = self.names.encode().ok_or(StartChildError::StaysHere)?;
+        Ok(SentSpec {
+            id: self.id.clone(),
+            restart: self.restart,
+            shutdown: self.shutdown,
+            significant: self.significant,
+            backoff: self.backoff.as_deref().copied(),
+            handover: self.handover,
+            placement,
+            start_timeout: self.start_timeout,
+            name,
+            group,
+            child: encode().map_err(StartChildError::Failed)?,
+        })
+    }
+}
+
+impl SentSpec {
+    pub(super) fn type_name(&self) -> &str {
+        &self.child.type_name
+    }
+
+    /// Converts this into a spec for a local supervisor. `from` is the node that requested the child.
+    pub(super) fn into_spec(self, from: NodeInstance) -> ChildSpec {
+        let placement = match self.placement {
+            SentPlacement::Here => Placement::Here,
+            SentPlacement::FirstOf(nodes) => Placement::FirstOf(nodes),
+            SentPlacement::Spread => Placement::Spread,
+        };
+        let type_name = self.child.type_name.clone();
+        let child = Arc::new(self.child);
+        let start =
+            move |child_start: ChildStart| -> crate::remote::carrier::BoxFuture<'static, _> {
+                let child = Arc::clone(&child);
+                let from = child_start.node.peer(&from);
+                Box::pin(async move {
+                    let ChildStart { node, target, options, .. } = child_start;
+                    let target = target.unwrap_or_else(|| node.name().clone());
+                    spawn_encoded_on(&node, &target, (&child, &from), options).await
+                })
+            };
+        ChildSpec {
+            id: self.id,
+            restart: self.restart,
+            shutdown: self.shutdown,
+            significant: self.significant,
+            backoff: self.backoff.map(Box::new),
+            handover: self.handover,
+            start_timeout: self.start_timeout,
+            names: SpawnNames::decode((self.name, self.group)),
+            ..ChildSpec::new(type_name, Some(placement), Arc::new(start))
+        }
+    }
+}

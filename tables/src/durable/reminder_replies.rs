@@ -1,0 +1,71 @@
+//! The replies to the calls of a reminder whose job outlives their commits. After an interruption, the next attempt gets this *memo*
+//! instead of a second effect.
+//!
+//! A memo is stored like a request ID. The worker deletes it once the occurrence is over or has failed, and otherwise it expires.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::DAY_SECS;
+use super::row_store::PAGE_LEN;
+use super::stored::{EXPIRIES, REQUESTS, beginning_with, decode, delete, expiry_key, put};
+use crate::error::TableError;
+use crate::proto::keys::bytes_of;
+use crate::service::Tables;
+use crate::state::instance::Instance;
+use crate::store::RowChange;
+
+/// Takes the place of the kind, which never contains a slash.
+const MEMO: &str = "/memo";
+
+/// Frozen: stores have it.
+#[derive(Serialize, Deserialize)]
+struct Memo {
+    /// The key of its row in [`EXPIRIES`].
+    expiry: Vec<u8>,
+    reply: Bytes,
+}
+
+/// `ordinal` counts the calls of one attempt that have this digest.
+pub(super) fn memo_key(occurrence: &str, digest: u64, ordinal: u64) -> Vec<u8> {
+    bytes_of(&(MEMO, occurrence, digest, ordinal))
+}
+
+impl Instance {
+    /// Returns `None` if the store has no rows.
+    pub(super) fn memo_rows(&self, key: &[u8], reply: Bytes) -> Option<[RowChange; 2]> {
+        let in_rows = self.in_rows()?;
+        let retention = in_rows.retention.max(Duration::from_secs(DAY_SECS));
+        let expiry = expiry_key(&self.key, in_rows.clock.deadline(&self.tables, retention), key);
+        Some([
+            put(EXPIRIES, expiry.clone(), &()),
+            put(REQUESTS, key.to_vec(), &Memo { expiry, reply }),
+        ])
+    }
+}
+
+impl Tables {
+    pub(super) async fn find_memo(&self, key: Vec<u8>) -> Result<Option<Bytes>, TableError> {
+        let row = self.find_row_if_switched(REQUESTS, key).await?;
+        Ok(row.and_then(|row| decode::<Memo>(&row)).map(|memo| memo.reply))
+    }
+
+    pub(super) async fn delete_memos(&self, occurrence: &str) -> Result<(), TableError> {
+        let all = [beginning_with(bytes_of(&(MEMO, occurrence)))];
+        loop {
+            let page = self.read_rows(REQUESTS, &all, PAGE_LEN).await?;
+            let mut changes = Vec::new();
+            for row in page.rows {
+                changes
+                    .extend(decode::<Memo>(&row.value).map(|memo| delete(EXPIRIES, memo.expiry)));
+                changes.push(delete(REQUESTS, row.key));
+            }
+
+            if changes.is_empty() || !self.change_rows(&changes).await? || !page.has_more {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The actor's side of a reminder: the commit of its handler also ends its job, or else stores a [memo](super::reminder_replies).
+//!
+//! A handler cannot wait for a read, so the [worker](super::reminder_worker) reads the job. It first leaves a [`Ticket`] with the instance.
+//! The answer passes the output gate, so the read sees every earlier commit, and any later change of the reminder revokes the ticket.
+//!
+//! Invariant: a handler runs only for a job that no commit of its actor has ended, cancelled or replaced.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use starlings_runtime::Cx;
+use tokio::sync::oneshot;
+
+use super::Durable;
+use super::in_memory::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
+use super::stored::change_bytes;
+use super::turn::{add_change, instance_of};
+use super::wire::{Due, Proof, ReminderId, Response, Ticket};
+use crate::error::TableError;
+use crate::state::commit::{Apply, Change};
+use crate::state::instance::Instance;
+use crate::store::StateKey;
+use crate::transaction::Tx;
+
+/// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
+const TICKETS_MAX: usize = 16;
+
+thread_local! {
+    static MISSED: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The extension of a node that ends the job of a reminder, and adds its [successor](super::wire::Occurrence::successor).
+#[derive(Debug)]
+pub struct EndReminder(pub End);
+
+/// The extension of a node that cancels all reminders of an actor.
+#[derive(Debug)]
+pub struct CancelReminders(pub fn(&mut Tx<'_>, &StateKey) -> Result<(), TableError>);
+
+type End = fn(&mut Tx<'_>, &ReminderId, Option<&[u8]>) -> Result<(), TableError>;
+
+/// Returns [`missed`](super::wire::Occurrence::missed) for the message that this thread is decoding. A `Reminder` cannot carry the number itself, because
+/// its schema is part of its handler's key.
+#[must_use]
+pub fn missed_occurrences() -> u64 {
+    MISSED.get()
+}
+
+/// Revokes the tickets of the reminders that the running handler changes. After a rollback, the worker only has to ask again.
+pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) -> bool) {
+    instance_of(cx).state.lock().book().tickets.retain(|ticket| !is_changed(&ticket.reminder));
+}
+
+/// Adds the cancellation of all reminders to the turn. A node without `Reminders` cannot reach them, and sets none.
+pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
+    if let Some(cancel) = cx.node().find_extension::<CancelReminders>() {
+        let key = instance_of(cx).key.clone();
+        add_change(cx, crate::KEY_BYTES_MAX, move |tx| cancel.0(tx, &key));
+        revoke_ticket(cx, |_| true);
+    }
+}
+
+impl Book {
+    fn take_ticket(&mut self, reminder: &ReminderId) -> Option<Ticket> {
+        let index = self.tickets.iter().position(|ticket| ticket.reminder == *reminder)?;
+        Some(self.tickets.remove(index))
+    }
+}
+
+impl Instance {
+    pub(super) fn watch(&self, ticket: Ticket) -> Response {
+        let can_end = self.tables.node().find_extension::<EndReminder>().is_some();
+        let mut state = self.state.lock();
+        let book = state.book();
+        book.take_ticket(&ticket.reminder);
+        if book.tickets.len() == TICKETS_MAX {
+            book.tickets.remove(0);
+        }
+        book.tickets.push(ticket);
+        if can_end { Response::Done } else { Response::CannotEnd }
+    }
+
+    /// Runs the turn of a reminder, which must pass on its reply, and whether that is an `Err`, before it commits. A handler that has
+    /// no effect commits no proof, because it may only be a query before the call that counts.
+    pub(super) fn remind(
+        &self,
+        due: &Due,
+        turn: impl FnOnce(&mut dyn FnMut(&Bytes, bool)) -> Result<Bytes, Response>,
+    ) -> Response {
+        let kept =
+            self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
+        let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
+
+        let commits_before = self.state.lock().output.persisted();
+        let mut counts = matches!(due.proof, Proof::Memo(_));
+        if let Proof::End(occurrence) = &due.proof {
+            MISSED.set(occurrence.missed);
+        }
+        let reply = turn(&mut |reply, is_err| {
+            if !is_err {
+                counts = true;
+                let ending = self.prove(reminder.clone(), &due.proof, reply);
+                self.state.lock().book().staged.ending =
+                    ending.map(|apply| Change { apply, caller: oneshot::channel().0 });
+            }
+        });
+        MISSED.set(0);
+
+        let has_committed = self.state.lock().output.persisted() > commits_before;
+        match reply {
+            Ok(reply) if counts && has_committed => Response::Ended(reply),
+            Ok(reply) => Response::Reply(reply),
+            Err(refusal) => refusal,
+        }
+    }
+
+    pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
+        self.remind(due, |on_reply| {
+            on_reply(&Bytes::new(), false);
+            let staged = std::mem::take(&mut self.state.lock().book().staged);
+            match self.commit_turn(None, Staged { has_effects: true, ..staged }, Receipt::Reply) {
+                Ok(()) => Ok(Bytes::new()),
+                Err(error) => Err(Response::Refused(error.to_string())),
+            }
+        })
+    }
+
+    /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
+    fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
+        let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
+        match proof {
+            Proof::End(occurrence) => {
+                let end = self.tables.node().find_extension::<EndReminder>()?.0;
+                let successor = if is_revoked { None } else { occurrence.successor.clone() };
+                Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
+            }
+            Proof::Memo(key) => {
+                let rows = self.memo_rows(key, reply.clone())?;
+                let mut state = self.state.lock();
+                let staged = &mut state.book().staged;
+                let bytes = staged.changes_bytes + rows.iter().map(change_bytes).sum::<usize>();
+                if bytes > CHANGES_BYTES_MAX {
+                    return None;
+                }
+
+                staged.changes_bytes = bytes;
+                Some(Box::new(move |tx| tx.change_rows(&rows)))
+            }
+        }
+    }
+}

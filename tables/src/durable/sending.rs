@@ -1,0 +1,141 @@
+//! Turns the messages and the receipt of a turn into the rows of its commit, and wakes the receivers after that commit.
+
+use std::sync::Arc;
+
+use starlings_runtime::CallError;
+use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::{Gate as _, Problem};
+
+use super::in_memory::{CHANGES_BYTES_MAX, InRows, Receipt};
+use super::ledger::{Address, Answer};
+use super::stored::{
+    Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
+};
+use super::turn::{Update, call_error};
+use super::waking::wake;
+use super::wire::Message;
+use crate::proto::keys::bytes_of;
+use crate::state::in_tables::row_key;
+use crate::state::instance::Instance;
+use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
+
+/// Most bytes of the state, rows and jobs of one handler. The rest of a transaction is for the earlier handlers of its write, and
+/// for the keys of the record and the end of a reminder.
+const TURN_BYTES_MAX: usize = TRANSACTION_BYTES_MAX - 2 * CHANGES_BYTES_MAX;
+
+impl Instance {
+    pub(super) fn check_backlogs(
+        &self,
+        in_rows: &InRows,
+        sends: &[(Address, Message)],
+    ) -> Result<(), CallError> {
+        let Some(full) =
+            sends.iter().map(|(to, _)| to.state_key()).find(|to| in_rows.backlogs.is_full(to))
+        else {
+            return Ok(());
+        };
+
+        let why = format!(
+            "{} has a backlog of 64 MiB: let it handle its messages, or discard those that fail",
+            actor_text(&full)
+        );
+        let problem = Problem::error("BacklogFull", in_rows.receiver.name, &why).of(&self.pid);
+        self.tables
+            .node()
+            .report_problem(problem.described("a call that sends to a full inbox was refused"));
+        Err(CallError::Overloaded)
+    }
+
+    pub(super) fn commit_rows(
+        self: &Arc<Self>,
+        in_rows: &Arc<InRows>,
+        mut update: Update,
+        sends: Vec<(Address, Message)>,
+        receipt: Receipt,
+    ) -> Result<(), CallError> {
+        let arguments_bytes: usize = sends.iter().map(|(_, message)| message.arguments.len()).sum();
+        let mut rows = Vec::new();
+        let mut sent_bytes = OrdMap::<Address, usize>::new();
+        for (to, message) in sends {
+            let receiver = to.state_key();
+            check_size(row_key(&receiver.kind, &receiver.key).len(), KEY_BYTES_MAX)?;
+            check_size(message.arguments.len(), VALUE_BYTES_MAX)?;
+            let row = MessageRow {
+                actor: to.actor.clone(),
+                message,
+                sent_at: self.wall_clock_ms(),
+                origin: None,
+                ..MessageRow::default()
+            };
+            let change = row.append_to(Channel::new(&self.key, &receiver));
+            *sent_bytes.entry(to).or_default() += change_bytes(&change);
+            rows.push(change);
+        }
+
+        let mut request = None;
+        match receipt {
+            Receipt::None | Receipt::Reply => {}
+            Receipt::Mark(line, number) => rows.push(put(MARKS, bytes_of(&line), &number)),
+            Receipt::Row(key) => rows.push(take(MESSAGES, key)),
+            Receipt::Answer(Answer { request_id, digest, reply, .. }) => {
+                check_size(reply.len(), VALUE_BYTES_MAX)?;
+                let row = RequestRow { digest, reply };
+                let expires_at = in_rows.clock.deadline(&self.tables, in_rows.retention);
+                rows.extend(row.insert(&self.key, &request_id, expires_at));
+                request = Some((request_id, row));
+            }
+        }
+        update.changes_bytes += rows.iter().map(change_bytes).sum::<usize>();
+        let state_bytes = match &update.encoded {
+            Some((bytes, _)) => bytes.len(),
+            None => self.state.lock().book().current().0.len(),
+        };
+        check_size(state_bytes + arguments_bytes, TURN_BYTES_MAX)?;
+        check_turn(state_bytes + update.changes_bytes)?;
+
+        let added = self.add_to_commit(|state| {
+            state.add_turn(update);
+            state.add_rows(rows);
+            if let Some((request_id, row)) = request {
+                let commit = state.output.persisted();
+                state.book().requests.on_added(commit, request_id, row);
+            }
+            Ok(())
+        });
+        added.map_err(call_error)?;
+
+        if !sent_bytes.is_empty() {
+            let (this, in_rows) = (Arc::downgrade(self), Arc::clone(in_rows));
+            self.hold(Box::new(move |stored| {
+                if let Some(this) = this.upgrade().filter(|_| stored.is_ok()) {
+                    this.on_sent(&in_rows, sent_bytes);
+                }
+            }));
+        }
+        Ok(())
+    }
+
+    fn on_sent(&self, in_rows: &InRows, sent_bytes: OrdMap<Address, usize>) {
+        let receivers = self.state.lock().book().receivers;
+        for (to, bytes) in sent_bytes {
+            let key = to.state_key();
+            if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == to.actor) {
+                wake(self.tables.node(), *receiver, to, [Channel::new(&self.key, &key)]);
+            }
+            in_rows.backlogs.on_sent(&self.tables, key, bytes);
+        }
+    }
+}
+
+fn check_turn(bytes: usize) -> Result<(), CallError> {
+    if bytes <= TURN_BYTES_MAX {
+        return Ok(());
+    }
+    Err(CallError::BadMessage(format!(
+        "the handler commits {bytes} bytes, but the limit for one handler is 3 MiB, and each send includes the keys of both actors: spread the sends over several handlers"
+    )))
+}
+
+const fn check_size(bytes: usize, bytes_max: usize) -> Result<(), CallError> {
+    if bytes > bytes_max { Err(CallError::TooLarge { bytes, bytes_max }) } else { Ok(()) }
+}

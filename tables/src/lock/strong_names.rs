@@ -1,0 +1,79 @@
+//! Strong names: locks that an actor holds, and that others find it by.
+//!
+//! Without a quorum, a claim fails with `NameTaken`, because standbys retry on that error, and older nodes could not
+//! decode a new variant.
+
+use std::time::Duration;
+
+use starlings_runtime::{AnyPid, ExitReason};
+
+use crate::database::Purpose;
+use crate::error::TableError;
+use crate::lock::{Hold, Lock};
+use crate::service::Tables;
+use crate::store::LockSpace;
+use crate::table::catalog::NAMES;
+
+impl Tables {
+    /// Gives a local actor a strong name, which has at most one owner at any moment, even during a partition.
+    ///
+    /// The name is freed when the actor exits, or by [`Lock::unlock`]; dropping the returned lock does not free it. If the
+    /// node has no quorum for 8 s, the actor is killed with the reason `NameConflict` before another can get the name.
+    ///
+    /// # Errors
+    /// `Busy` if another actor has the name, unless that actor ran on this node and has exited. `NoProc` if the actor does
+    /// not run on this node, and the errors of [`Tables::lock`].
+    pub async fn register_strong(
+        &self,
+        name: &str,
+        pid: &impl AsRef<AnyPid>,
+    ) -> Result<Lock, TableError> {
+        self.register_within(name, pid.as_ref(), Duration::ZERO).await
+    }
+
+    /// The same; waits for a name that is taken.
+    #[doc(hidden)]
+    pub async fn register_within(
+        &self,
+        name: &str,
+        pid: &AnyPid,
+        wait: Duration,
+    ) -> Result<Lock, TableError> {
+        let node = self.node().clone();
+        let pid = self.node().bind(pid);
+        if !pid.is_local() || !node.is_alive(&pid) {
+            return Err(TableError::NoProc);
+        }
+        let lock = self.locking(NAMES, vec![name.to_owned()], pid.clone()).timeout(wait).await?;
+        let ended = node.monitor(&pid);
+        let kept = lock.clone();
+        let name = name.to_owned();
+        self.driver().spawn(async move {
+            tokio::select! {
+                biased;
+                _ = ended => drop(kept.unlock().await),
+                hold = kept.ended() => if hold == Hold::Lost {
+                    node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("the actor lost the strong name {name}: its lease was not renewed in time")));
+                },
+            }
+        });
+        Ok(lock)
+    }
+
+    /// Returns the owner of a strong name, according to the local replica or the node's database. That actor may have just exited, or be
+    /// unreachable.
+    ///
+    /// # Errors
+    /// `NoQuorum` until the local replica has caught up for the first time.
+    pub async fn whereis_strong(&self, name: &str) -> Result<Option<AnyPid>, TableError> {
+        if let Some(database) = self.database() {
+            let held = database
+                .begin()
+                .insist(Purpose::Read, || database.store.holder(LockSpace::Names, name))
+                .await?;
+            return held.map(|held| self.holder_in(&held)).transpose();
+        }
+        let view = self.view_of_key(NAMES, name.as_bytes()).await?;
+        view.rows.get(NAMES, name.as_bytes()).map(|row| self.holder_of(row)).transpose()
+    }
+}

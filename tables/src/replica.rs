@@ -1,0 +1,10 @@
+//! Connects the state machine in `proto` to its node: its effects, the backpressure on writes, and the operations on the Raft group.
+
+pub(crate) mod creation;
+pub(crate) mod effects;
+pub(crate) mod fair_queue;
+pub(crate) mod reform;
+mod set_voters;
+pub(crate) mod shutdown;
+pub(crate) mod voters;
+pub(crate) mod write_window;

@@ -1,0 +1,115 @@
+//! What an instance has asked to write: the newest state, and all changes of its reminders.
+
+use tokio::sync::oneshot;
+
+use crate::error::TableError;
+use crate::store::RowChange;
+use crate::transaction::{Encoded, Tx};
+
+pub(super) type Caller = oneshot::Sender<Result<(), TableError>>;
+
+/// Makes a change within a transaction. It may run several times.
+pub(crate) type Apply = Box<dyn Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync>;
+
+pub(crate) enum StateWrite {
+    Save(Encoded),
+    Remove,
+}
+
+/// A change of something other than the state.
+pub(crate) struct Change {
+    pub(crate) apply: Apply,
+    pub(crate) caller: Caller,
+}
+
+#[derive(Default)]
+pub(super) struct Commit {
+    pub(crate) state: Option<StateWrite>,
+    /// The callers of all the saves and removals that `state` stands for, oldest first.
+    pub(super) callers: Vec<Caller>,
+    pub(crate) changes: Vec<Change>,
+    /// The messages and request IDs of a durable actor.
+    pub(crate) rows: Vec<RowChange>,
+    /// The number of the latest call to `persist` that it stands for, or 0.
+    pub(crate) persisted: u64,
+    /// The casts whose handlers have made those calls.
+    pub(crate) casts: Casts,
+    /// Whether an earlier attempt to write a part of it may have been committed.
+    pub(super) is_in_doubt: bool,
+}
+
+/// Counts casts by their methods.
+#[derive(Default)]
+pub(crate) struct Casts(Vec<(&'static str, u64)>);
+
+impl Commit {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.state.is_none() && self.changes.is_empty() && self.persisted == 0
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        match &self.state {
+            Some(StateWrite::Save((bytes, _))) => bytes.len(),
+            Some(StateWrite::Remove) | None => 0,
+        }
+    }
+
+    pub(super) fn add_caller(&mut self, caller: Caller) {
+        if self.callers.len() == self.callers.capacity() {
+            // Saves whose futures were dropped do not pile up during an outage.
+            self.callers.retain(|caller| !caller.is_closed());
+        }
+        self.callers.push(caller);
+    }
+
+    /// Makes this commit stand for a later one too.
+    pub(super) fn append(&mut self, later: Self) {
+        let Self { state, callers, changes, rows, persisted, casts, is_in_doubt } = later;
+        self.state = state.or_else(|| self.state.take());
+        for caller in callers {
+            self.add_caller(caller);
+        }
+        self.changes.extend(changes);
+        self.rows.extend(rows);
+        self.persisted = self.persisted.max(persisted);
+        self.casts.append(casts);
+        self.is_in_doubt |= is_in_doubt;
+    }
+
+    /// Whether it has parts that could be written separately.
+    pub(super) fn is_compound(&self) -> bool {
+        usize::from(self.state.is_some()) + self.changes.len() > 1
+    }
+
+    /// Takes the state out, or else the oldest change.
+    pub(super) fn take_first_part(&mut self) -> Self {
+        let mut changes = std::mem::take(&mut self.changes);
+        let is_in_doubt = self.is_in_doubt;
+        let mut first = std::mem::take(self);
+        if first.state.is_none() && !changes.is_empty() {
+            first.changes.push(changes.remove(0));
+        }
+        *self = Self { changes, is_in_doubt, ..Self::default() };
+        first
+    }
+}
+
+impl Casts {
+    pub(crate) fn add(&mut self, method: &'static str, count: u64) {
+        match self.0.iter_mut().find(|(known, _)| *known == method) {
+            Some((_, total)) => *total += count,
+            None => self.0.push((method, count)),
+        }
+    }
+
+    pub(super) fn append(&mut self, other: Self) {
+        for (method, count) in other.0 {
+            self.add(method, count);
+        }
+    }
+
+    /// The method of each cast.
+    pub(super) fn methods(&self) -> impl Iterator<Item = &'static str> {
+        self.0.iter().flat_map(|&(method, count)| (0..count).map(move |_| method))
+    }
+}

@@ -1,0 +1,112 @@
+//! The decisions of the output gate: which replies wait for a persisted state, and how each one ends. Pure.
+//!
+//! The calls to `persist` of one instance are numbered from 1. A reply waits for the latest call before it.
+//!
+//! A `persist` is retried for as long as an outage lasts, because the state may reflect casts, whose senders cannot learn
+//! that it was lost. After any other failure the actor exits, because its memory is ahead of the store.
+//!
+//! Invariant: replies leave in the order in which they came, and a reply succeeds only if its state is durable.
+
+use std::collections::VecDeque;
+
+use starlings_runtime::ExitReason;
+
+/// Most replies of one instance that wait for its state to be committed. At this limit, the actor starts no further
+/// message. With a commit every 10 ms, one actor can still answer 50,000 calls a second.
+const HELD_REPLIES_MAX: usize = 1024;
+
+/// The replies of one instance. `R` is a reply.
+pub(crate) struct Output<R> {
+    /// The number of the latest call to `persist`.
+    persisted: u64,
+    /// The calls up to this number are durable.
+    durable: u64,
+    /// Each reply with the number of the call that it waits for, oldest first.
+    held: VecDeque<(u64, R)>,
+    /// Whether a thread is sending replies. Later replies queue behind those, and the same thread sends them.
+    is_releasing: bool,
+    failure: Option<Box<Failure>>,
+}
+
+/// The calls to `persist` from the number `first` on will never be durable.
+struct Failure {
+    first: u64,
+    reason: ExitReason,
+}
+
+impl<R> Default for Output<R> {
+    fn default() -> Self {
+        Self { persisted: 0, durable: 0, held: VecDeque::new(), is_releasing: false, failure: None }
+    }
+}
+
+impl<R> Output<R> {
+    pub(crate) const fn persisted(&self) -> u64 {
+        self.persisted
+    }
+
+    pub(crate) const fn is_durable(&self, number: u64) -> bool {
+        number <= self.durable
+    }
+
+    pub(crate) const fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.held.len() >= HELD_REPLIES_MAX
+    }
+
+    /// Whether a reply must be passed to [`Output::hold`] instead of being sent.
+    pub(super) fn holds_replies(&self) -> bool {
+        !self.is_durable(self.persisted) || self.is_releasing || !self.held.is_empty()
+    }
+
+    pub(crate) fn hold(&mut self, reply: R) {
+        self.held.push_back((self.persisted, reply));
+    }
+
+    /// A call to `persist` has queued its state.
+    pub(super) const fn on_queued(&mut self) {
+        self.persisted += 1;
+    }
+
+    /// A call to `persist` could not queue its state. Earlier states may still become durable.
+    pub(crate) fn on_refused(&mut self, reason: ExitReason) {
+        self.persisted += 1;
+        self.failure.get_or_insert_with(|| Box::new(Failure { first: self.persisted, reason }));
+    }
+
+    /// The write that stands for the calls up to this number is committed.
+    pub(super) const fn on_written(&mut self, number: u64) {
+        self.durable = number;
+    }
+
+    /// The write of the oldest state that is not durable has failed, and no further write follows.
+    pub(super) fn on_write_failed(&mut self, reason: ExitReason) {
+        self.failure = Some(Box::new(Failure { first: self.durable + 1, reason }));
+    }
+
+    /// Returns whether the caller is the thread that sends replies. If so, it must call [`Output::take_ready`] until that
+    /// returns `None`.
+    pub(super) const fn begin_release(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_releasing, true)
+    }
+
+    /// Takes the oldest reply, if its outcome is known.
+    pub(super) fn take_ready(&mut self) -> Option<(R, Result<(), ExitReason>)> {
+        let outcome = self.held.front().and_then(|(number, _)| self.outcome_of(*number));
+        self.is_releasing = outcome.is_some();
+        outcome.and_then(|outcome| Some((self.held.pop_front()?.1, outcome)))
+    }
+
+    fn outcome_of(&self, number: u64) -> Option<Result<(), ExitReason>> {
+        match &self.failure {
+            Some(failure) if failure.first <= number => Some(Err(failure.reason.clone())),
+            Some(_) | None => self.is_durable(number).then_some(Ok(())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

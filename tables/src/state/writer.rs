@@ -1,0 +1,445 @@
+//! The writer of one instance. What the actor writes until it next yields is one [`Commit`]. One commit is in flight and one
+//! waits; a newer one is merged into the waiting one.
+//!
+//! A task runs while there are commits, so a save makes progress whether or not its future is polled.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::{AskGate, Problem, Timing, after_yield};
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::commit::{Apply, Caller, Casts, Change, Commit, StateWrite};
+use super::input_gate::Role;
+use super::instance::{Instance, State};
+use super::record::Body;
+use super::write_queue::WritePermit;
+use crate::error::TableError;
+use crate::proto::{HEARTBEAT, NoQuorumCause};
+use crate::store::RowChange;
+use crate::transaction::{Encoded, Tx};
+
+const LOG_TARGET: &str = "starlings_tables::saved::writer";
+
+/// Most changes of reminders that wait for the writer of one instance. Further ones wait in their own futures.
+const CHANGES_MAX: usize = 1024;
+
+#[derive(Default)]
+pub(super) struct Writer {
+    /// What the actor has written since it last yielded.
+    open: Commit,
+    /// Whether a future of `open` has been polled.
+    is_awaited: bool,
+    waiting: Commit,
+    /// A commit with rows that must be tried again. It may have been applied, so it is repeated unchanged, before `waiting`.
+    repeated: Option<Box<Commit>>,
+    /// The casts of the commits that have been tried.
+    tried_casts: Casts,
+    is_running: bool,
+}
+
+impl Writer {
+    pub(super) const fn is_idle(&self) -> bool {
+        !self.is_running && self.open.is_empty()
+    }
+
+    const fn has_room(&self) -> bool {
+        self.open.changes.len() + self.waiting.changes.len() < CHANGES_MAX
+    }
+
+    fn put_back(&mut self, mut commit: Commit) {
+        if commit.rows.is_empty() {
+            commit.append(std::mem::take(&mut self.waiting));
+            self.waiting = commit;
+        } else {
+            self.repeated = Some(Box::new(commit));
+        }
+    }
+
+    /// Takes all that has not been stored.
+    pub(super) fn take_unstored(&mut self) -> Commit {
+        let mut all = std::mem::take(&mut self.waiting);
+        all.append(std::mem::take(&mut self.open));
+        all.casts.append(std::mem::take(&mut self.tried_casts));
+        all
+    }
+}
+
+impl State {
+    /// Refuses the writes that follow a failed `persist`, since they may depend on the state that was lost.
+    pub(super) fn check_not_failed(&self) -> Result<(), TableError> {
+        match (self.output.has_failed(), self.ownership.role()) {
+            (false, _) => Ok(()),
+            (true, Role::Replaced) => Err(TableError::Replaced),
+            (true, Role::Unclaimed | Role::Owner) => Err(TableError::PersistFailed),
+        }
+    }
+
+    /// Adds a write for which all later replies wait to the open commit. The value of a durable actor is left to the writer.
+    pub(crate) fn add_persisted(&mut self, write: Option<StateWrite>, changes: Vec<Change>) {
+        self.output.on_queued();
+        let open = &mut self.writer.open;
+        open.state = write;
+        open.changes.extend(changes);
+        open.persisted = self.output.persisted();
+    }
+
+    /// Adds rows to the write that was added last.
+    pub(crate) fn add_rows(&mut self, rows: Vec<RowChange>) {
+        self.writer.open.rows.extend(rows);
+    }
+
+    fn take_commit(&mut self) -> Commit {
+        let Self { writer, durable, .. } = self;
+        if let Some(commit) = writer.repeated.take() {
+            return *commit;
+        }
+
+        let mut commit = std::mem::take(&mut writer.waiting);
+        if let Some(book) = durable {
+            // The book already has the changes of the open commit, so their jobs and rows must be in this write too.
+            commit.append(std::mem::take(&mut writer.open));
+            commit.state = Some(book.encode());
+        }
+        writer.tried_casts.append(std::mem::take(&mut commit.casts));
+        commit
+    }
+
+    /// Notes that the open commit has the changes of the cast that is being handled, if there is one.
+    pub(crate) fn count_cast(&mut self) {
+        if let Some(method) = self.cast.take() {
+            self.writer.open.casts.add(method, 1);
+        }
+    }
+
+    /// Refuses a save between `remove_saved` and the next call or cast.
+    pub(super) const fn check_not_removed(&self) -> Result<(), TableError> {
+        if self.has_removed_state { Err(TableError::NotTakenOver) } else { Ok(()) }
+    }
+}
+
+/// The actor's side.
+impl Instance {
+    /// Queues a save or a removal, and returns the future of its outcome.
+    pub(crate) fn enqueue(
+        self: &Arc<Self>,
+        write: StateWrite,
+    ) -> Result<BoxFuture<'static, Result<(), TableError>>, TableError> {
+        let (caller, outcome) = oneshot::channel();
+        self.add_to_commit(|state| {
+            match write {
+                StateWrite::Save(_) => state.check_not_removed()?,
+                StateWrite::Remove => state.has_removed_state = true,
+            }
+            state.writer.open.state = Some(write);
+            state.writer.open.add_caller(caller);
+            Ok(())
+        })?;
+        Ok(Box::pin(Arc::clone(self).outcome(outcome)))
+    }
+
+    /// Queues a state for which all later replies wait.
+    pub(super) fn enqueue_persisted(self: &Arc<Self>, encoded: Encoded) -> Result<(), TableError> {
+        self.add_to_commit(|state| {
+            state.check_not_removed()?;
+            state.add_persisted(Some(StateWrite::Save(encoded)), Vec::new());
+            state.count_cast();
+            Ok(())
+        })
+    }
+
+    /// Commits a change together with what the actor has written since it last yielded.
+    pub(super) async fn commit_change(self: &Arc<Self>, apply: Apply) -> Result<(), TableError> {
+        self.until(|state| state.writer.has_room()).await;
+        let (caller, outcome) = oneshot::channel();
+        self.add_to_commit(|state| {
+            state.writer.open.changes.push(Change { apply, caller });
+            Ok(())
+        })?;
+        Arc::clone(self).outcome(outcome).await
+    }
+
+    /// Waits for the outcome of a write. A handler that blocks on this future does not yield, so the first future of each commit
+    /// seals it too, at its second poll.
+    async fn outcome(
+        self: Arc<Self>,
+        outcome: oneshot::Receiver<Result<(), TableError>>,
+    ) -> Result<(), TableError> {
+        let is_first = {
+            let writer = &mut self.state.lock().writer;
+            !writer.open.is_empty() && !std::mem::replace(&mut writer.is_awaited, true)
+        };
+        if is_first {
+            let mut is_woken = false;
+            poll_fn(|task| {
+                if std::mem::replace(&mut is_woken, true) {
+                    return Poll::Ready(());
+                }
+                task.waker().wake_by_ref();
+                Poll::Pending
+            })
+            .await;
+            self.seal();
+        }
+        outcome.await.unwrap_or(Err(TableError::Forgotten))
+    }
+
+    pub(crate) fn add_to_commit(
+        self: &Arc<Self>,
+        add: impl FnOnce(&mut State) -> Result<(), TableError>,
+    ) -> Result<(), TableError> {
+        let mut state = self.state.lock();
+        state.check_not_failed()?;
+        let is_new = state.writer.open.is_empty();
+        add(&mut state)?;
+        drop(state);
+        if is_new {
+            let this = Arc::clone(self);
+            after_yield(&self.pid, Box::new(|| this.seal()));
+        }
+        Ok(())
+    }
+
+    fn seal(self: Arc<Self>) {
+        let mut state = self.state.lock();
+        let Writer { open, is_awaited, waiting, is_running, .. } = &mut state.writer;
+        *is_awaited = false;
+        if open.is_empty() {
+            return;
+        }
+        waiting.append(std::mem::take(open));
+        let was_running = std::mem::replace(is_running, true);
+        drop(state);
+        if !was_running {
+            self.tables.node().run(Arc::clone(&self).drive_writer());
+        }
+    }
+
+    /// Waits until all queued writes have their outcomes.
+    pub(super) async fn flushed(&self) {
+        self.until(|state| state.writer.is_idle()).await;
+    }
+}
+
+/// The writer's task.
+impl Instance {
+    async fn drive_writer(self: Arc<Self>) {
+        let timing = self.tables.node().timing("save");
+        while let Some(bytes) = self.bytes_to_write() {
+            let _turn = self.turn.lock().await;
+            let sample = timing.sample();
+            let permit = WritePermit::wait(&self.tables, &self.pid, bytes).await;
+            // Taken only here, so that commits are also merged during the wait for a permit.
+            let mut commit = self.state.lock().take_commit();
+            let must_pause = match permit {
+                Ok(permit) => self.write_all(&permit, commit, &timing).await,
+                Err(error) => self.finish(&mut commit, Err(error), &timing),
+            };
+            if let Some(sample) = sample {
+                sample.finish();
+            }
+            self.changed.notify_waiters();
+            if must_pause {
+                sleep(HEARTBEAT).await;
+            }
+        }
+        self.changed.notify_waiters();
+    }
+
+    /// The size of the waiting commit. If there is none, the writer has stopped running.
+    fn bytes_to_write(&self) -> Option<usize> {
+        let State { writer, durable, .. } = &mut *self.state.lock();
+        writer.is_running = !writer.waiting.is_empty() || writer.repeated.is_some();
+        let bytes = durable.as_ref().map_or(0, |book| book.bytes()).max(writer.waiting.bytes());
+        writer.is_running.then_some(bytes)
+    }
+
+    /// Writes a commit as a whole. If the store refuses its content, as it does a reminder for a full queue or for another
+    /// store, writes each part separately, so that only the refused one fails. The commit of a durable actor is never split.
+    /// Returns the same as [`Instance::finish`].
+    async fn write_all(&self, permit: &WritePermit, mut commit: Commit, timing: &Timing) -> bool {
+        let outcome = self.write(permit, &commit).await;
+        let is_refused =
+            |error: &TableError| !is_outage(error) && !matches!(error, TableError::Replaced);
+        let may_split = commit.is_compound() && !self.traits.is_durable;
+        if !(may_split && outcome.as_ref().is_err_and(is_refused)) {
+            return self.finish(&mut commit, outcome, timing);
+        }
+        while !commit.is_empty() {
+            let mut part = commit.take_first_part();
+            let outcome = self.write(permit, &part).await;
+            if outcome.as_ref().is_err_and(|error| part.state.is_some() || is_outage(error)) {
+                part.append(commit);
+                return self.finish(&mut part, outcome, timing);
+            }
+            self.finish(&mut part, outcome, timing);
+        }
+        false
+    }
+
+    async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
+        let mut body = |tx: &mut Tx<'_>| {
+            if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.persisted) {
+                return Ok(());
+            }
+
+            tx.change_rows(&commit.rows)?;
+            match &commit.state {
+                Some(StateWrite::Save(state)) => self.record.set_state(tx, Some(state)),
+                Some(StateWrite::Remove) if self.traits.is_durable => self.record.clear_state(tx),
+                Some(StateWrite::Remove) => self.record.set_state(tx, None),
+                None => {}
+            }
+            commit.changes.iter().try_for_each(|change| (change.apply)(tx))
+        };
+        if self.traits.is_durable {
+            return Box::pin(self.commit_with_marker(permit, &mut body)).await;
+        }
+        self.commit_as_owner(permit, &mut body).await
+    }
+
+    /// Runs a commit that is fenced by the record's owner, and tells the input gate what its outcome shows.
+    pub(crate) async fn commit_as_owner(
+        &self,
+        permit: &WritePermit,
+        body: Body<'_>,
+    ) -> Result<(), TableError> {
+        let role = self.state.lock().ownership.role();
+        match role {
+            Role::Owner => {}
+            Role::Unclaimed => return Err(TableError::NotTakenOver),
+            Role::Replaced => return Err(TableError::Replaced),
+        }
+        let sent_at = self.now();
+        let outcome = permit.run(self.record.commit(body)).await;
+        match &outcome {
+            Ok(()) => self.state.lock().ownership.on_confirmed(sent_at),
+            Err(TableError::Replaced) => {
+                self.state.lock().ownership.on_refused();
+                self.tables.node().notify(&self.pid, AskGate);
+            }
+            Err(_) => {}
+        }
+        outcome
+    }
+
+    /// Answers those who wait for a commit, or queues it again. Returns whether the next attempt must wait.
+    fn finish(
+        &self,
+        commit: &mut Commit,
+        outcome: Result<(), TableError>,
+        timing: &Timing,
+    ) -> bool {
+        let mut commit = std::mem::take(commit);
+        if let Err(error) = &outcome {
+            if commit.state.is_some() {
+                self.report_failed_save(timing, error);
+            }
+            if self.must_retry(commit.persisted, error) {
+                commit.is_in_doubt |= !error.is_retry_safe();
+                self.state.lock().writer.put_back(commit);
+                // These can fail at once.
+                return matches!(error, TableError::Database(_) | TableError::Overloaded)
+                    || matches!(error, TableError::NoQuorum(NoQuorumCause::DiskFull(_)));
+            }
+        }
+        self.finish_persists(commit.persisted, &outcome);
+        let mut outcome =
+            outcome.map_err(|error| if commit.is_in_doubt { TableError::Forgotten } else { error });
+        self.state.lock().note_outcome(commit.state.as_ref(), &mut outcome);
+        self.answer(commit, outcome);
+        false
+    }
+
+    /// A persisted state outlasts an outage, because it may reflect casts, whose senders cannot learn of its loss.
+    fn must_retry(&self, persisted: u64, error: &TableError) -> bool {
+        (is_outage(error) || matches!(error, TableError::Contended | TableError::Database(_)))
+            && !self.state.lock().output.is_durable(persisted)
+            && !self.tables.node().is_closing()
+            && self.exclusion().is_none()
+    }
+
+    /// Tells the output gate the outcome of a write. If a persisted state is lost, all later writes are given up too.
+    fn finish_persists(&self, persisted: u64, outcome: &Result<(), TableError>) {
+        if self.state.lock().output.is_durable(persisted) {
+            return;
+        }
+        match outcome {
+            Ok(()) => {
+                let mut state = self.state.lock();
+                state.output.on_written(persisted);
+                state.writer.tried_casts = Casts::default();
+            }
+            Err(error) => {
+                let reason = self.stop_after(error);
+                let mut state = self.state.lock();
+                state.output.on_write_failed(reason);
+                let unstored = state.writer.take_unstored();
+                let refusal = state.check_not_failed();
+                drop(state);
+                self.report_lost_casts(&unstored.casts, error);
+                self.answer(unstored, refusal);
+            }
+        }
+        self.release_replies();
+    }
+
+    /// An instance that was replaced or has exited is refused in ordinary operation, which is no failure of the store.
+    fn report_failed_save(&self, timing: &Timing, error: &TableError) {
+        if !matches!(error, TableError::Replaced | TableError::NoProc) {
+            timing.note_failure();
+            let problem = Problem::error("SaveFailed", "saved state", error).of(&self.pid);
+            self.tables
+                .node()
+                .report_problem(problem.described("an actor's state could not be saved"));
+        }
+    }
+
+    /// The newest save gets the original error, or else the newest change.
+    fn answer(&self, commit: Commit, outcome: Result<(), TableError>) {
+        let is_save = !commit.callers.is_empty();
+        let mut callers: Vec<Caller> = commit.changes.into_iter().map(|it| it.caller).collect();
+        callers.extend(commit.callers);
+        let newest = callers.pop();
+        for caller in callers {
+            let _ = caller.send(outcome.as_ref().copied().map_err(|error| self.copy_of(error)));
+        }
+        if let Some(Err(Err(error))) = newest.map(|caller| caller.send(outcome))
+            && is_save
+        {
+            tracing::warn!(target: LOG_TARGET, node = %self.tables.node().name(), pid = %self.pid, %error,
+                "saving an actor's state failed, and the actor will not notice because it did not await `save`");
+        }
+    }
+
+    /// The error of a commit, for each of its callers but one.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are states of the tables")]
+    fn copy_of(&self, error: &TableError) -> TableError {
+        match error {
+            TableError::Replaced => TableError::Replaced,
+            TableError::NotTakenOver => TableError::NotTakenOver,
+            TableError::PersistFailed => TableError::PersistFailed,
+            TableError::Contended => TableError::Contended,
+            TableError::Overloaded => TableError::Overloaded,
+            // Only one caller can settle a write.
+            TableError::Unknown(_) | TableError::Forgotten => TableError::Forgotten,
+            TableError::Database(why) => TableError::Database(why.clone()),
+            TableError::NoQuorum(cause) => TableError::NoQuorum(cause.clone()),
+            _ => self.tables.store_trouble(),
+        }
+    }
+}
+
+/// Whether an error means that the store was not available.
+pub(super) const fn is_outage(error: &TableError) -> bool {
+    matches!(
+        error,
+        TableError::NoQuorum(_)
+            | TableError::Unknown(_)
+            | TableError::Forgotten
+            | TableError::Overloaded
+    )
+}

@@ -1,0 +1,453 @@
+//! The retry loop of optimistic transactions: runs the closure until it commits or, if it writes nothing, until its reads prove current.
+
+use bytes::Bytes;
+use postcard::ser_flavors::Size;
+use tokio::time::Instant;
+
+use super::row_queue::{Contested, Priority, Turn};
+use super::{TRANSACTION_BYTES_MAX, Tx};
+use crate::error::{TableError, counted};
+use crate::lock::{Holder, Token};
+use crate::proto::wire::{Group, RETRY};
+use crate::proto::{Content, View, WAIT_MAX};
+use crate::replica::write_window::WriteKind;
+use crate::service::{Tables, Written};
+use crate::table::fetch::{Source, Wanted};
+use crate::transaction::read_set::ReadSet;
+
+/// The maximum number of runs of one transaction. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
+/// does not advance while the closure runs.
+const RUNS_MAX: u32 = 4096;
+
+/// The maximum number of fetches of one run, on a node without a replica (a guest).
+const FETCHES_MAX: usize = 10_000;
+
+/// How a transaction competes with others.
+#[derive(Debug, Default)]
+pub(crate) struct Strategy {
+    /// A row whose wait queue the transaction joins before its first run.
+    pub(crate) turn_at: Option<Contested>,
+    /// How often it may run, if less than usual.
+    pub(crate) runs_max: Option<u32>,
+}
+
+/// A transaction that has succeeded.
+pub(crate) struct Finished<T> {
+    pub(crate) value: T,
+    /// The version of the commit, or 0 if the transaction wrote nothing.
+    pub(crate) number: u64,
+    /// The fencing token and holder, if the transaction took ownership of rows, as a lock does.
+    pub(crate) held: Option<(Token, Holder)>,
+}
+
+/// What follows from one run of the closure.
+enum Run {
+    /// The closure has read rows that this node must fetch first.
+    Missed(Wanted),
+    /// On a node without a replica, the leader has dropped the snapshot, or too many rows were fetched. Fetch again and retry.
+    Expired,
+    /// Other transactions on this node are queued for a row that this run uses.
+    Busy(Contested),
+    /// The run could commit, but would force a transaction with priority to retry, so it waits.
+    MustYield(Priority),
+    Writes(Submission, SnapshotReads),
+    /// It has written nothing. The result stands if what it has read is not stale.
+    Reads(Result<(), TableError>, SnapshotReads),
+}
+
+enum Submission {
+    /// The writes have yet to be sent to the leader.
+    Unsent { bytes: Bytes, content: Content, kind: WriteKind },
+    /// A standalone node has applied or refused them already.
+    Done(Written),
+}
+
+/// What a run has read, and from which snapshot.
+struct SnapshotReads {
+    reads: ReadSet,
+    group: Group,
+    index: u64,
+}
+
+/// A transaction's place in the wait queue of a row, and the time that it has left.
+struct Contention<'a> {
+    tables: &'a Tables,
+    turn: Option<Turn<'a>>,
+    /// The read that caused its last conflict.
+    last_loss: Option<Contested>,
+    /// Whether it has conflicted more than once. It then keeps its turn even at a row that it only reads.
+    is_starving: bool,
+    /// Whether it has let a transaction with priority go first, which it does only once.
+    has_yielded: bool,
+    /// Set at the first conflict. Waiting for a turn postpones it.
+    deadline: Option<Instant>,
+}
+
+/// The runs of one transaction's closure. Only the closure's caller is generic, so that this code is compiled once.
+struct Runs<'a> {
+    contention: Contention<'a>,
+    /// What the next run reads. It is `None` only within [`Runs::advance`].
+    source: Option<Source>,
+    wanted: Wanted,
+    /// Whether `wanted` had rows before the current run and its fetches.
+    has_earlier_reads: bool,
+    /// Whether reads now include all that was acknowledged before the call.
+    is_fresh: bool,
+    runs_left: u32,
+    fetches: usize,
+}
+
+impl<'a> Runs<'a> {
+    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
+        let mut contention = Contention {
+            tables,
+            turn: None,
+            last_loss: None,
+            is_starving: false,
+            has_yielded: false,
+            deadline: None,
+        };
+        if let Some(subject) = strategy.turn_at {
+            contention.wait_for_turn(subject).await?;
+        }
+        let (wanted, runs_left) = (Wanted::default(), strategy.runs_max.unwrap_or(RUNS_MAX));
+        let source = Some(tables.source(&wanted).await?);
+        Ok(Self {
+            contention,
+            source,
+            wanted,
+            has_earlier_reads: false,
+            is_fresh: false,
+            runs_left,
+            fetches: 0,
+        })
+    }
+
+    fn run(
+        &mut self,
+        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
+    ) -> Result<Run, TableError> {
+        let Some(source) = &self.source else { return Ok(Run::Expired) };
+        let mut tx = Tx::new(self.contention.tables, source);
+        let outcome = body(&mut tx);
+        if tx.missed.is_empty() {
+            tx.conclude(outcome, &mut self.contention)
+        } else {
+            Ok(Run::Missed(tx.missed))
+        }
+    }
+
+    /// Acts on the outcome of a run. Returns `None` if the closure must run again.
+    async fn advance(&mut self, run: Run) -> Result<Option<Finished<()>>, TableError> {
+        let (tables, mut refused) = (self.contention.tables, None);
+        // A snapshot must not be kept while the transaction waits.
+        let source = self.source.take().filter(|_| matches!(run, Run::Missed(_)));
+        match run {
+            Run::Missed(missed) => {
+                // Boxed, to keep the future of every transaction small.
+                self.source = Box::pin(self.fetch(source, missed)).await?;
+                if self.source.is_some() {
+                    return Ok(None);
+                }
+                self.contention.on_conflict()?;
+            }
+            Run::Expired => self.contention.on_conflict()?,
+            Run::Busy(subject) => self.contention.wait_for_turn(subject).await?,
+            Run::MustYield(priority) => {
+                self.contention.has_yielded = true;
+                Box::pin(priority.wait_until_over()).await;
+            }
+            Run::Writes(submission, basis) => {
+                let written = match submission {
+                    Submission::Done(written) => written,
+                    Submission::Unsent { bytes, content, kind } => {
+                        tables.write(basis.group, bytes, content, kind).await?
+                    }
+                };
+                if let Written::Committed(number, holder) = written {
+                    self.contention.release_turn();
+                    let token = Token { epoch: basis.group.began, version: number };
+                    return Ok(Some(Finished {
+                        value: (),
+                        number,
+                        held: holder.map(|it| (token, it)),
+                    }));
+                }
+                self.contention.on_conflict()?;
+                refused = Some(basis);
+            }
+            Run::Reads(outcome, basis) => {
+                if self.is_fresh
+                    || basis.reads.is_empty()
+                    || tables.is_current(&basis, &self.wanted).await?
+                {
+                    self.contention.release_turn();
+                    return outcome.map(|value| Some(Finished { value, number: 0, held: None }));
+                }
+                self.is_fresh = true;
+            }
+        }
+        Box::pin(self.start_again(refused)).await.map(|()| None)
+    }
+
+    /// Prepares the next run. `refused` has the reads of a commit that has conflicted.
+    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<(), TableError> {
+        self.runs_left = self.runs_left.saturating_sub(1);
+        if self.runs_left == 0 {
+            return Err(TableError::Contended);
+        }
+        let tables = self.contention.tables;
+        let mut source = tables.source(&self.wanted).await?;
+        if let Some(subject) = refused.and_then(|basis| basis.first_stale(&source.view))
+            && let Some(subject) = self.contention.note_stale_read(subject)
+        {
+            drop(source);
+            self.contention.wait_for_turn(subject).await?;
+            source = tables.source(&self.wanted).await?;
+        }
+        (self.source, self.has_earlier_reads, self.fetches) =
+            (Some(source), !self.wanted.is_empty(), 0);
+        Ok(())
+    }
+
+    /// Fetches the rows that a run has missed. Returns `None` if its snapshot has expired.
+    async fn fetch(
+        &mut self,
+        source: Option<Source>,
+        missed: Wanted,
+    ) -> Result<Option<Source>, TableError> {
+        self.fetches += 1;
+        if self.fetches >= FETCHES_MAX {
+            return Err(TableError::TooLarge {
+                what: counted::FETCHES,
+                size: FETCHES_MAX + 1,
+                size_max: FETCHES_MAX,
+            });
+        }
+        self.wanted.extend(missed.clone());
+        let fetched = match source.filter(Source::is_fetched) {
+            Some(source) => self.contention.tables.fetch_more(source, &missed).await,
+            None => self.contention.tables.source(&self.wanted).await.map(Some),
+        };
+        match fetched {
+            // The excerpt also has rows that only earlier runs have read.
+            Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
+                self.wanted = Wanted::default();
+                Ok(None)
+            }
+            fetched => fetched,
+        }
+    }
+}
+
+impl Tables {
+    /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
+    /// read is still current, or none is.
+    ///
+    /// If another write conflicts with it, the closure runs again. It must therefore have no side effects other than its
+    /// writes, and must not block. Transactions that conflict on a row are queued, to prevent starvation. A transaction that
+    /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
+    ///
+    /// After 10,000 reads, a transaction conflicts with any write to a table that it reads further, so scan large
+    /// tables in a snapshot instead. A transaction that only reads needs a quorum too.
+    ///
+    /// # Errors
+    /// Nothing is written after an error of the closure, such as `Aborted`, `TooLarge` or `BadValue`, or after `NoQuorum`,
+    /// `Contended`, `Overloaded`, `Storage`, `Halted` or `Closed`. After `Unknown` or `Forgotten`, the transaction may have
+    /// been committed.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the transaction may still be committed, at most once and as a whole.
+    pub async fn transaction<T>(
+        &self,
+        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<T, TableError> {
+        Ok(self.run(Strategy::default(), body).await?.value)
+    }
+
+    /// Like [`Tables::transaction`], for a closure that fails with the program's own error type.
+    ///
+    /// ```
+    /// use starlings_tables::{Table, TableError, Tables};
+    ///
+    /// #[derive(Debug, thiserror::Error)]
+    /// enum PayError {
+    ///     #[error("the balance is only {0}")]
+    ///     TooPoor(u64),
+    ///     #[error(transparent)]
+    ///     Tables(#[from] TableError),
+    /// }
+    ///
+    /// async fn pay(tables: &Tables, balances: &Table<String, u64>, price: u64) -> Result<(), PayError> {
+    ///     let payment = tables.try_transaction(|tx| {
+    ///         let balance = tx.get(balances, "alice")?.unwrap_or(0);
+    ///         let rest = balance.checked_sub(price).ok_or(PayError::TooPoor(balance))?;
+    ///         Ok(tx.put(balances, "alice", &rest)?)
+    ///     });
+    ///     payment.await
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The closure's error, after which nothing is written, or an error of [`Tables::transaction`].
+    pub async fn try_transaction<T, E: From<TableError>>(
+        &self,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let outcome = self.transaction(|tx| Ok(body(tx).inspect_err(|_| tx.discard_writes())));
+        outcome.await?
+    }
+
+    pub(crate) async fn run<T>(
+        &self,
+        strategy: Strategy,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Finished<T>, TableError> {
+        let mut runs = Runs::begin(self, strategy).await?;
+        loop {
+            let mut value = None;
+            let ran = runs.run(&mut |tx| body(tx).map(|it| value = Some(it)));
+            if let Some(Finished { number, held, .. }) = runs.advance(ran?).await?
+                && let Some(value) = value
+            {
+                return Ok(Finished { value, number, held });
+            }
+        }
+    }
+
+    /// Whether a run would read the same from rows that include all acknowledged writes.
+    async fn is_current(&self, basis: &SnapshotReads, wanted: &Wanted) -> Result<bool, TableError> {
+        self.catch_up().await?;
+        // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
+        // counts as stale.
+        let Source { view, coverage } = self.source(&Wanted::default()).await?;
+        let is_comparable = coverage.is_none() && wanted.is_empty();
+        Ok(view.group == basis.group
+            && (view.index <= basis.index || (is_comparable && basis.first_stale(&view).is_none())))
+    }
+}
+
+impl Tx<'_> {
+    fn conclude(
+        self,
+        outcome: Result<(), TableError>,
+        contention: &mut Contention<'_>,
+    ) -> Result<Run, TableError> {
+        let View { group, index, .. } = *self.view;
+        match outcome {
+            Ok(()) if self.has_writes() => {
+                if let Some(subject) = contention.queue_to_join(&self) {
+                    return Ok(Run::Busy(subject));
+                }
+                if let Some(priority) = contention.priority_to_respect(&self) {
+                    return Ok(Run::MustYield(priority));
+                }
+                let submission = self.submit(contention.deadline.is_some())?;
+                Ok(Run::Writes(submission, SnapshotReads { reads: self.reads, group, index }))
+            }
+            Err(error @ TableError::TooLarge { .. }) => Err(error),
+            outcome => Ok(Run::Reads(outcome, SnapshotReads { reads: self.reads, group, index })),
+        }
+    }
+
+    fn submit(&self, is_retry: bool) -> Result<Submission, TableError> {
+        let content = self.content();
+        if self.tables.is_standalone() && content == Content::Change {
+            let change = self.as_change();
+            let size =
+                postcard::serialize_with_flavor(&change, Size::default()).unwrap_or(usize::MAX);
+            if size < TRANSACTION_BYTES_MAX
+                && let Some(written) = self.tables.write_standalone(self.view.group, change)
+            {
+                return Ok(Submission::Done(written));
+            }
+        }
+        let mut bytes =
+            postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
+        bytes.extend(self.command.iter().flatten());
+        bytes.extend(is_retry.then_some(RETRY));
+        TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
+        Ok(Submission::Unsent { bytes: bytes.into(), content, kind: self.kind })
+    }
+}
+
+impl SnapshotReads {
+    /// The first read that is stale in `later`.
+    fn first_stale(&self, later: &View) -> Option<Contested> {
+        self.reads
+            .iter()
+            .find(|read| !later.rows.holds(self.index, read))
+            .map(|read| Contested::of(&read))
+    }
+}
+
+impl Contention<'_> {
+    /// Notes a conflict, and returns the wait queue to join before the next run, if any.
+    ///
+    /// One conflict is no reason to queue. When a row changes once, as a table's metadata row does, a whole burst of
+    /// writes is refused, and all of them can run again at the same time.
+    fn note_stale_read(&mut self, subject: Contested) -> Option<Contested> {
+        self.is_starving =
+            self.last_loss.replace(subject.clone()).is_some() && !subject.is_catalog_row();
+        let has_turn = self.turn.as_ref().is_some_and(|turn| turn.subject == subject);
+        (self.is_starving && !has_turn).then_some(subject)
+    }
+
+    /// The wait queue to join instead of submitting this run. Gives up a turn that the run does not need.
+    fn queue_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
+        if let Some(turn) = &mut self.turn {
+            if self.is_starving {
+                turn.note_conflict();
+            }
+            if self.is_starving || tx.contested().any(|subject| subject == turn.subject) {
+                turn.claim_priority();
+            } else {
+                self.release_turn();
+            }
+            return None;
+        }
+        let lost_again =
+            self.last_loss.as_ref().filter(|lost| tx.contested().any(|it| it == **lost));
+        let turns = &self.tables.shared().turns;
+        let Some(subject) = lost_again.cloned() else { return turns.first_busy(tx.contested()) };
+        self.turn = turns.try_take(subject.clone());
+        self.turn.is_none().then_some(subject)
+    }
+
+    fn priority_to_respect(&self, tx: &Tx<'_>) -> Option<Priority> {
+        let may_yield = self.turn.is_none() && !self.has_yielded;
+        may_yield.then(|| self.tables.shared().turns.first_priority(tx.written_rows()))?
+    }
+
+    /// Gives up its present turn first, so that two transactions never wait for each other.
+    async fn wait_for_turn(&mut self, subject: Contested) -> Result<(), TableError> {
+        self.release_turn();
+        let began = Instant::now();
+        // Boxed, to keep the future of every transaction small.
+        self.turn = Box::pin(self.tables.shared().turns.wait(subject)).await;
+        self.deadline = self.deadline.map(|deadline| deadline + began.elapsed());
+        match self.turn {
+            Some(_) => Ok(()),
+            None if self.tables.voters().leader.is_some() => Err(TableError::Contended),
+            None => Err(self.tables.trouble()),
+        }
+    }
+
+    fn on_conflict(&mut self) -> Result<(), TableError> {
+        if let Some(turn) = &self.turn {
+            turn.note_conflict();
+        }
+        let now = Instant::now();
+        if now < *self.deadline.get_or_insert(now + WAIT_MAX) {
+            Ok(())
+        } else {
+            Err(TableError::Contended)
+        }
+    }
+
+    fn release_turn(&mut self) {
+        if let Some(turn) = self.turn.take() {
+            turn.finish();
+        }
+    }
+}

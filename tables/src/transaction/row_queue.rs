@@ -1,0 +1,170 @@
+//! The transactions of one node take turns at a busy row, instead of making each other run again.
+//!
+//! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
+//! that has not read the row joins no line. Once the line has had a conflict, it waits for the transaction whose turn it is.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use starlings_runtime::ordered::OrdMap;
+use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::time::timeout;
+
+use crate::proto::WAIT_MAX;
+use crate::proto::wire::Read;
+use crate::replica::fair_queue::{FairQueue, Limits};
+use crate::table::catalog::CATALOG;
+
+/// How long a write waits for a transaction that has priority. That transaction may have no quorum, or the program may have
+/// stopped polling it.
+const PRIORITY_WAIT_MAX: Duration = Duration::from_millis(750);
+
+/// What transactions line up for: a row, or the ranges that begin at a key.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Contested {
+    table: Arc<str>,
+    key: Vec<u8>,
+    is_range: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Turns(RwLock<OrdMap<Contested, Arc<Line>>>);
+
+#[derive(Debug)]
+struct Line {
+    queue: FairQueue,
+    priority: Mutex<Option<Priority>>,
+    /// Whether a transaction has lost a race since the line formed.
+    has_conflicts: AtomicBool,
+}
+
+/// Held by the first transaction of a line with conflicts, until its turn ends.
+#[derive(Debug, Clone)]
+pub(super) struct Priority(watch::Receiver<()>);
+
+impl Priority {
+    pub(super) async fn wait_until_over(mut self) {
+        let _ = timeout(PRIORITY_WAIT_MAX, self.0.changed()).await;
+    }
+
+    fn is_held(&self) -> bool {
+        self.0.has_changed().is_ok()
+    }
+}
+
+/// A place in a line, until it is dropped.
+pub(super) struct Turn<'a> {
+    turns: &'a Turns,
+    pub(super) subject: Contested,
+    /// Taken in `drop`.
+    line: Option<Arc<Line>>,
+    priority: Option<watch::Sender<()>>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Contested {
+    pub(crate) fn row(table: &Arc<str>, key: Vec<u8>) -> Self {
+        Self { table: Arc::clone(table), key, is_range: false }
+    }
+
+    pub(super) fn is_catalog_row(&self) -> bool {
+        *self.table == *CATALOG
+    }
+
+    pub(super) fn of(read: &Read<'_>) -> Self {
+        let is_range = !matches!(read, Read::Key { .. });
+        Self { table: read.table().into(), key: read.span().from, is_range }
+    }
+}
+
+impl Turns {
+    /// The first of these that has a line.
+    pub(super) fn first_busy(
+        &self,
+        mut subjects: impl Iterator<Item = Contested>,
+    ) -> Option<Contested> {
+        let lines = self.0.read();
+        if lines.is_empty() { None } else { subjects.find(|subject| lines.contains_key(subject)) }
+    }
+
+    /// The priority of the first of these rows at which it is held.
+    pub(super) fn first_priority(&self, rows: impl Iterator<Item = Contested>) -> Option<Priority> {
+        let lines = self.0.read();
+        if lines.is_empty() {
+            return None;
+        }
+        rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(Priority::is_held)
+    }
+
+    /// Takes the turn if nobody has it or waits for it.
+    pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
+        Some(self.join(subject)).filter(|turn| turn.permit.is_some())
+    }
+
+    /// Waits for the turn. Returns `None` if no earlier transaction of the line has finished for 5 s.
+    pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
+        let mut turn = self.join(subject);
+        if turn.permit.is_none() {
+            turn.permit = Some(turn.line.as_ref()?.queue.reserve(1).await?);
+        }
+        Some(turn)
+    }
+
+    fn join(&self, subject: Contested) -> Turn<'_> {
+        let new_line = || {
+            let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
+            Arc::new(Line {
+                queue,
+                priority: Mutex::default(),
+                has_conflicts: AtomicBool::new(false),
+            })
+        };
+        let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
+        Turn {
+            turns: self,
+            subject,
+            priority: None,
+            permit: line.queue.try_reserve(1),
+            line: Some(line),
+        }
+    }
+}
+
+impl Turn<'_> {
+    /// Makes the other writers of the row wait, if the line has had a conflict.
+    pub(super) fn claim_priority(&mut self) {
+        let line = self.line.as_ref().filter(|line| line.has_conflicts.load(Ordering::Relaxed));
+        if let (Some(line), None) = (line, &self.priority) {
+            let (sender, receiver) = watch::channel(());
+            *line.priority.lock() = Some(Priority(receiver));
+            self.priority = Some(sender);
+        }
+    }
+
+    /// A conflict counts as progress, because the transaction's own deadline limits its runs.
+    pub(super) fn note_conflict(&self) {
+        if let Some(line) = &self.line {
+            line.has_conflicts.store(true, Ordering::Relaxed);
+            line.queue.note_progress();
+        }
+    }
+
+    /// Tells those behind that the line moves.
+    pub(super) fn finish(self) {
+        if let Some(line) = &self.line {
+            line.queue.note_progress();
+        }
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let mut lines = self.turns.0.write();
+        drop(self.line.take());
+        if lines.get(&self.subject).is_some_and(|line| Arc::strong_count(line) == 1) {
+            lines.remove(&self.subject);
+        }
+    }
+}
