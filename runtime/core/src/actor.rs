@@ -2,6 +2,7 @@
 //!
 //! The macro writes both; writing them by hand gives the same actor. See `tests/actors/by_hand.rs`.
 
+pub(crate) mod actor_task;
 pub(crate) mod cell;
 pub(crate) mod child_exits;
 pub(crate) mod context;

@@ -5,45 +5,36 @@
 
 mod at_once;
 pub(crate) mod encoded;
+mod future;
 mod monitored;
 pub(crate) mod names;
+mod options;
 pub(crate) mod outcome;
 mod stop_on_drop;
 
 use std::any::TypeId;
 use std::fmt;
-use std::future::{Future, IntoFuture};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use encoded::{EncodedArgs, spawn_encoded_on};
+use encoded::EncodedArgs;
+pub use future::Spawning;
 pub use monitored::MonitoredSpawn;
-use names::{ClusterName, SpawnNames};
-use tokio::task::coop;
+use names::ClusterName;
+pub(crate) use options::Options;
 
-use crate::actor::cell::ActorCell;
 use crate::actor::context::Cx;
-use crate::actor::events::MonitorRef;
-use crate::actor::tasks::{Request, TaskRef};
+use crate::actor::tasks::TaskRef;
 use crate::actor::{Actor, Spawnable};
 use crate::call::CALL_TIMEOUT_MAX;
-use crate::diagnostics::awaiting::{Awaited, AwaitedChild, Callee, Waiting, WakeBy};
 use crate::error::SpawnError;
 use crate::hosting::handoff::Handoff;
 use crate::identity::NodeId;
-use crate::lazy::{LazyBox, Unset};
+use crate::lazy::LazyBox;
 use crate::node::Node;
-use crate::node::actors::Started;
 use crate::node::registry::OnConflict;
-use crate::node::timers::Timed;
-use crate::pid::{AnyPid, Pid};
-use crate::proto::supervision::{Restart, Shutdown};
-use crate::remote::carrier::BoxFuture;
+use crate::pid::AnyPid;
 use crate::supervisor::Supervisor;
-use crate::supervisor::restart_state::LentSlot;
-use outcome::{Answer, PendingChild, SpawnReceiver, SpawnReply};
 
 /// How long `init` may take if the spawn sets no `timeout`. It is 5 s, as for a call, so that no spawn waits forever.
 pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
@@ -54,103 +45,6 @@ pub(crate) fn default_timeout<A: Actor>() -> Duration {
         CALL_TIMEOUT_MAX
     } else {
         SPAWN_TIMEOUT_DEFAULT
-    }
-}
-
-/// How much longer than the timeout of `init` a spawner waits for the answer. The actor's own node enforces that
-/// timeout as well, up to 128 ms late, and its answer confirms that the name is free again. A retry before that answer
-/// would be too early.
-const ANSWER_TIME: Duration = Duration::from_millis(250);
-
-/// The options of a spawn, other than the actor type and its arguments.
-#[derive(Debug, Clone)]
-pub(crate) struct Options {
-    pub(crate) parent: Option<AnyPid>,
-    pub(crate) link: bool,
-    pub(crate) monitor: Option<MonitorRef>,
-    pub(crate) names: SpawnNames,
-    pub(crate) timeout: Duration,
-    /// Whether `init` runs in its own task from the start, so that the spawner's timeout works even if `init` blocks.
-    pub(crate) apart: bool,
-    pub(crate) capacity: Option<usize>,
-    /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
-    pub(crate) supervised: bool,
-    /// When that supervisor restarts it.
-    pub(crate) restart: Restart,
-    /// The shutdown time of a supervisor's child, which the child's node enforces if the supervisor is gone.
-    pub(crate) shutdown: Option<Shutdown>,
-    /// Whether the start has already waited for an exiting actor to free its name.
-    pub(crate) has_waited_for_name: bool,
-    /// Whether the start fails if the singleton turns out to have run elsewhere when its strong name is granted.
-    pub(crate) runs_once: bool,
-    /// Whether its spawner stops the actor instead, in which case it may also start during the shutdown.
-    pub(crate) is_stopped_by_owner: bool,
-    /// Set if the parent receives the reply as an event instead of awaiting it.
-    pub(crate) request: Option<Request>,
-    /// The slot in which the actor leaves state for its next instance.
-    pub(crate) slot: Option<LentSlot>,
-    /// Set if an actor awaits this start of a supervisor's child.
-    pub(crate) awaited: Option<AwaitedChild>,
-    /// Set for a keyed actor.
-    pub(crate) handoff: Option<Arc<Handoff>>,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self::UNSET.clone()
-    }
-}
-
-impl Unset for Options {
-    const UNSET: &'static Self = &Self {
-        parent: None,
-        link: false,
-        monitor: None,
-        names: SpawnNames { local: None, cluster: None, groups: Vec::new() },
-        timeout: SPAWN_TIMEOUT_DEFAULT,
-        apart: false,
-        capacity: None,
-        supervised: false,
-        restart: Restart::Permanent,
-        shutdown: None,
-        has_waited_for_name: false,
-        runs_once: false,
-        is_stopped_by_owner: false,
-        request: None,
-        slot: None,
-        awaited: None,
-        handoff: None,
-    };
-}
-
-impl Options {
-    /// The parent, if the child is linked to it.
-    pub(crate) fn linked_parent(&self) -> Option<&AnyPid> {
-        if self.link { self.parent.as_ref() } else { None }
-    }
-
-    /// How long the spawner waits for the outcome of the spawn.
-    fn answer_timeout(&self) -> Duration {
-        self.timeout.saturating_add(ANSWER_TIME)
-    }
-
-    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent,
-    /// clears the link and the monitor.
-    fn settle_parent(&mut self, node: &Node, serial: Option<u64>) -> Result<(), SpawnError> {
-        if let Some(serial) = serial {
-            self.parent = Some(node.own_pid(serial));
-        }
-
-        let Some(parent) = &self.parent else {
-            self.link = false;
-            self.monitor = None;
-            return Ok(());
-        };
-        if parent.instance() != node.instance() {
-            let why = format!("the parent {parent} must run on the spawning node, {}", node.name());
-            return Err(SpawnError::BadArguments(why));
-        }
-        Ok(())
     }
 }
 
@@ -318,192 +212,6 @@ impl<A: Actor> Spawn<A> {
         self.options.handoff = Some(handoff);
         self.options.timeout = start_timeout;
         self
-    }
-
-    /// Starts the spawn immediately, for a spawner that does not know the actor type.
-    pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
-        match self.begin() {
-            SpawnProgress::Running(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
-            SpawnProgress::InProgress { state, .. } => state.boxed(),
-        }
-    }
-
-    fn begin(self) -> SpawnProgress<A> {
-        let Self { node, on, args, encode, parent, mut options } = self;
-        if let Some(options) = options.if_set()
-            && let Err(error) = options.settle_parent(&node, parent)
-        {
-            return SpawnProgress::InProgress { state: SpawnState::done(Err(error)), cell: None };
-        }
-
-        if let Some(peer) = on
-            && peer != *node.name()
-            && let Some(encode) = encode
-        {
-            let state = SpawnState::remote(node, peer, encode(args), options);
-            return SpawnProgress::InProgress { state, cell: None };
-        }
-
-        let mut spawn_reply = SpawnReply { options, answer: Answer::Returned };
-        let waiting = SpawnState::waiting(&node, &mut spawn_reply, A::ON_THREAD);
-        let Started { cell, later } = node.start_actor::<A>(args, spawn_reply);
-        if let Some(state) = waiting {
-            return SpawnProgress::InProgress { state, cell };
-        }
-        if let Some(receiver) = later {
-            return SpawnProgress::InProgress { state: SpawnState::Local(receiver), cell };
-        }
-
-        let Some(cell) = cell else { unreachable!("a failure comes by the channel") };
-        SpawnProgress::Running(cell)
-    }
-}
-
-/// The state of a spawn immediately after it was started.
-enum SpawnProgress<A: Actor> {
-    /// `init` has already returned.
-    Running(Arc<ActorCell<A>>),
-    /// The spawner must wait. `cell` is the child's record, if the child is on this node.
-    InProgress { state: SpawnState, cell: Option<Arc<ActorCell<A>>> },
-}
-
-/// The future of a [`Spawn`] that is in progress. If it is dropped before it completes, the child is killed or never
-/// started.
-#[must_use = "the child is killed if this is dropped without being awaited"]
-pub struct Spawning<A: Actor> {
-    unstarted: Option<Spawn<A>>,
-    state: SpawnState,
-    cell: Option<Arc<ActorCell<A>>>,
-    /// The child's node, if the spawn names one.
-    on: Option<NodeId>,
-    waiting: Waiting,
-}
-
-/// How a spawner waits for the outcome.
-enum SpawnState {
-    /// Before the first poll, and after the answer.
-    Idle,
-    Local(SpawnReceiver),
-    /// If `init` blocks its thread, only the spawner can enforce the timeout.
-    Apart(Timed<SpawnReceiver>),
-    Remote(BoxFuture<'static, Result<AnyPid, SpawnError>>),
-}
-
-impl SpawnState {
-    fn done(outcome: Result<AnyPid, SpawnError>) -> Self {
-        Self::Remote(Box::pin(coop::cooperative(std::future::ready(outcome))))
-    }
-
-    /// Returns the state in which to wait for a local child, if the spawner must wait even when `init` completes
-    /// immediately.
-    fn waiting(node: &Node, spawn_reply: &mut SpawnReply, on_thread: bool) -> Option<Self> {
-        if on_thread || spawn_reply.options.apart {
-            let receiver = spawn_reply.defer()?;
-            Some(Self::Apart(node.timeout(spawn_reply.options.answer_timeout(), receiver)))
-        } else if coop::has_budget_remaining() {
-            None
-        } else {
-            // The task's budget is used up, and waiting on the channel makes it yield.
-            spawn_reply.defer().map(Self::Local)
-        }
-    }
-
-    fn remote(
-        node: Node,
-        on: NodeId,
-        args: Result<EncodedArgs, SpawnError>,
-        options: LazyBox<Options>,
-    ) -> Self {
-        Self::Remote(Box::pin(async move {
-            coop::consume_budget().await;
-            spawn_encoded_on(&node, &on, (&args?, node.own_peer()), options).await
-        }))
-    }
-
-    fn boxed(mut self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
-        Box::pin(std::future::poll_fn(move |cx| self.poll(cx)))
-    }
-
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<AnyPid, SpawnError>> {
-        let received = match self {
-            Self::Idle => return Poll::Pending,
-            Self::Local(receiver) => ready!(Pin::new(receiver).poll(cx)),
-            Self::Apart(receiver) => match ready!(Pin::new(receiver).poll(cx)) {
-                Some(received) => received,
-                None => Ok(Err(SpawnError::Timeout)),
-            },
-            Self::Remote(spawned) => return spawned.as_mut().poll(cx),
-        };
-
-        // Drop the channel now instead of with the future, so that a late child learns that nobody is waiting.
-        *self = Self::Idle;
-        let Ok(outcome) = received else { return Poll::Ready(Err(SpawnError::ShuttingDown)) };
-        Poll::Ready(outcome.map(PendingChild::claim))
-    }
-}
-
-impl<A: Actor> Future for Spawning<A> {
-    type Output = Result<Pid<A>, SpawnError>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        if let Some(unstarted) = this.unstarted.take() {
-            match unstarted.begin() {
-                SpawnProgress::Running(cell) => {
-                    // Spend budget, or a loop of spawns would starve all other tasks on its thread.
-                    if let Poll::Ready(unit) = coop::poll_proceed(cx) {
-                        unit.made_progress();
-                    }
-                    return Poll::Ready(Ok(Pid::local(cell)));
-                }
-                SpawnProgress::InProgress { state, cell } => {
-                    this.state = state;
-                    this.cell = cell;
-                }
-            }
-        }
-
-        let Poll::Ready(child) = this.state.poll(cx) else {
-            this.waiting.on_pending(WakeBy::Waker(cx.waker()), || {
-                let child = match &this.cell {
-                    Some(cell) => Callee::Local(Arc::clone(cell) as _),
-                    None => Callee::Key(this.on.as_ref()?.to_string()),
-                };
-                Some((child, Awaited::Spawn))
-            });
-            return Poll::Pending;
-        };
-        this.waiting = Waiting::default();
-
-        let child = child?;
-        let pid = match this.cell.take() {
-            Some(cell) => Pid::local(cell),
-            None => Pid::typed(child),
-        };
-        Poll::Ready(Ok(pid))
-    }
-}
-
-impl<A: Actor> Unpin for Spawning<A> {}
-
-impl<A: Actor> fmt::Debug for Spawning<A> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Spawning").field("asked", &self.unstarted).finish_non_exhaustive()
-    }
-}
-
-impl<A: Actor> IntoFuture for Spawn<A> {
-    type Output = Result<Pid<A>, SpawnError>;
-    type IntoFuture = Spawning<A>;
-
-    fn into_future(self) -> Spawning<A> {
-        Spawning {
-            on: self.on.clone(),
-            unstarted: Some(self),
-            state: SpawnState::Idle,
-            cell: None,
-            waiting: Waiting::default(),
-        }
     }
 }
 

@@ -20,7 +20,7 @@ use crate::diagnostics::problems::Loss;
 use crate::links::signal::Signal;
 use crate::mailbox::{Fill, Verdict};
 use crate::node::Node;
-use crate::proto::links::{Bonds, Effect};
+use crate::proto::links::Effect;
 use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::Source;

@@ -4,13 +4,14 @@
 mod lingering;
 mod outgoing_signals;
 mod start;
+mod waiters;
 
 use std::fmt;
 use std::sync::Arc;
 
 use outgoing_signals::Outgoing;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use waiters::{ExitWaiter, NotifyAt};
 
 use crate::actor::group_notice::Closing;
 use crate::actor::tasks::TasksStopped;
@@ -18,7 +19,6 @@ use crate::drain::unit::Drained;
 use crate::hosting::handoff::{Busy, BusyCount, Handoff};
 use crate::lazy::Outlined;
 use crate::lazy::{LazyBox, SmallReason, Unset};
-use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::proto::links::{Bonds, ExitNotifications};
 use crate::proto::supervision::Restart;
@@ -27,9 +27,6 @@ use crate::remote::carrier::LaneKey;
 use crate::scheduling::task_or_thread::KillSwitch;
 use crate::spawn::Options;
 use crate::supervisor::restart_state::LentSlot;
-
-/// Waiters that have given up are removed only once the list of exit waiters has at least this many entries.
-const END_WAITERS_SWEEP: usize = 64;
 
 /// An actor's identity, its place in the supervision tree, and its [`Lifecycle`].
 pub(crate) struct Core {
@@ -113,28 +110,6 @@ enum ExitState {
         has_released_callers: bool,
     },
     Exited(SmallReason),
-}
-
-/// A callback that waits for an actor to stop or exit.
-struct ExitWaiter {
-    at: NotifyAt,
-    notify: Box<dyn FnOnce(&ExitReason) + Send>,
-    gave_up: Box<dyn Fn() -> bool + Send>,
-}
-
-/// When a waiter is called.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NotifyAt {
-    /// When the actor has started, or like `TornDown` if its start fails.
-    Started,
-    /// When the actor is asked to stop. The callback runs instead of the stop.
-    StopRequested,
-    /// When the actor has exited, before anyone else is notified.
-    Exited,
-    /// When the actor has released everything that it held.
-    TornDown,
-    /// Like `TornDown`, or earlier if the actor is waiting for a child that may be the waiter.
-    Unanswerable,
 }
 
 impl Core {
@@ -328,114 +303,6 @@ impl Core {
         has_waited
     }
 
-    /// Calls `notify` when the actor has exited and is torn down, or immediately if that has already happened.
-    /// `gave_up` returns whether the waiter has given up, so that waiters do not accumulate on a long-lived actor.
-    pub(crate) fn on_end(
-        &self,
-        notify: Box<dyn FnOnce(&ExitReason) + Send>,
-        gave_up: Box<dyn Fn() -> bool + Send>,
-    ) {
-        self.wait(ExitWaiter { at: NotifyAt::TornDown, notify, gave_up });
-    }
-
-    /// Like [`Core::on_end`], for a call whose `Reply` was dropped. The caller may be a child that the actor waits for.
-    pub(crate) fn on_unanswerable(
-        &self,
-        notify: Box<dyn FnOnce(&ExitReason) + Send>,
-        gave_up: Box<dyn Fn() -> bool + Send>,
-    ) {
-        self.wait(ExitWaiter { at: NotifyAt::Unanswerable, notify, gave_up });
-    }
-
-    /// Adds a waiter, or calls it at once if its moment has passed.
-    fn wait(&self, waiter: ExitWaiter) {
-        let mut lifecycle = self.lifecycle.lock();
-        let reason = match &lifecycle.exit_state {
-            ExitState::Exited(reason) if lifecycle.is_torn_down => reason.to_reason(),
-            ExitState::Lingering { reason, has_released_callers: true }
-                if waiter.at == NotifyAt::Unanswerable =>
-            {
-                reason.to_reason()
-            }
-            ExitState::Running
-            | ExitState::Decided(_)
-            | ExitState::Lingering { .. }
-            | ExitState::Exited(_) => return lifecycle.add_waiter(waiter),
-        };
-
-        drop(lifecycle);
-        (waiter.notify)(&reason);
-    }
-
-    /// Calls `act` when the actor has exited, before the exit is reported to others, or immediately if it has already
-    /// exited. `gave_up` is as in [`Core::on_end`].
-    pub(crate) fn at_end(
-        &self,
-        act: Box<dyn FnOnce() + Send>,
-        gave_up: Box<dyn Fn() -> bool + Send>,
-    ) {
-        let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.ended().is_some() {
-            drop(lifecycle);
-            return act();
-        }
-
-        let notify = Box::new(|_: &ExitReason| act());
-        lifecycle.add_waiter(ExitWaiter { at: NotifyAt::Exited, notify, gave_up });
-    }
-
-    /// Intercepts the actor's first stop request: `act` is called instead of stopping the actor.
-    pub(crate) fn at_stop(&self, act: Box<dyn FnOnce(&ExitReason) + Send>) {
-        let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.ended().is_none() {
-            let gave_up = Box::new(|| false);
-            lifecycle.extras.exit_waiters.push(ExitWaiter {
-                at: NotifyAt::StopRequested,
-                notify: act,
-                gave_up,
-            });
-        }
-    }
-
-    /// Passes a stop request to the callbacks of [`Core::at_stop`]. Returns `true` if there were any, in which case
-    /// they have taken over the request.
-    pub(crate) fn intercept_stop(&self, reason: &ExitReason) -> bool {
-        let waiters = self.lifecycle.lock().take_waiters(NotifyAt::StopRequested);
-        let is_intercepted = !waiters.is_empty();
-        for waiter in waiters {
-            (waiter.notify)(reason);
-        }
-        is_intercepted
-    }
-
-    /// Resolves to the exit reason once the actor has exited and has been torn down.
-    pub(crate) fn when_exited(&self) -> oneshot::Receiver<ExitReason> {
-        self.when(NotifyAt::TornDown)
-    }
-
-    /// See [`Core::on_unanswerable`].
-    pub(crate) fn when_unanswerable(&self) -> oneshot::Receiver<ExitReason> {
-        self.when(NotifyAt::Unanswerable)
-    }
-
-    fn when(&self, at: NotifyAt) -> oneshot::Receiver<ExitReason> {
-        let (sender, receiver) = oneshot::channel();
-        let shared = Arc::new(Mutex::new(Some(sender)));
-        let watched = Arc::clone(&shared);
-        self.wait(ExitWaiter {
-            at,
-            notify: Box::new(move |reason| {
-                if let Some(sender) = shared.lock().take() {
-                    send_answer(sender, reason.clone());
-                }
-            }),
-            gave_up: Box::new(move || {
-                watched.lock().as_ref().is_none_or(oneshot::Sender::is_closed)
-            }),
-        });
-        receiver
-    }
-
     /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
     /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
     pub(crate) fn end_if_plain(&self) -> bool {
@@ -469,20 +336,6 @@ impl Core {
         let farewell = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
         Some(ExitCleanup { reason, farewell, is_listed: lifecycle.is_listed, services })
     }
-
-    /// Notifies the exit waiters. Called after the actor has released everything that it held.
-    pub(crate) fn notify_exit_waiters(&self, reason: &ExitReason) {
-        let waiters = {
-            let mut lifecycle = self.lifecycle.lock();
-            lifecycle.is_torn_down = true;
-            let Some(extras) = lifecycle.extras.if_set() else { return };
-            std::mem::take(&mut extras.exit_waiters)
-        };
-
-        for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
-            (waiter.notify)(reason);
-        }
-    }
 }
 
 fn parent_may_be_owned(options: &Options) -> bool {
@@ -495,22 +348,6 @@ fn parent_may_be_owned(options: &Options) -> bool {
 }
 
 impl Lifecycle {
-    fn add_waiter(&mut self, waiter: ExitWaiter) {
-        let Extras { exit_waiters, swept_len, .. } = &mut *self.extras;
-        // Sweeping only when the list has doubled keeps the amortized cost of a waiter constant.
-        if exit_waiters.len() >= END_WAITERS_SWEEP.max(2 * *swept_len) {
-            exit_waiters.retain(|waiter| !(waiter.gave_up)());
-            *swept_len = exit_waiters.len();
-        }
-        exit_waiters.push(waiter);
-    }
-
-    #[inline]
-    fn take_waiters(&mut self, at: NotifyAt) -> Vec<ExitWaiter> {
-        let Some(extras) = self.extras.if_set() else { return Vec::new() };
-        extras.exit_waiters.extract_if(.., |waiter| waiter.at == at).collect()
-    }
-
     fn ended(&self) -> Option<&ExitReason> {
         match &self.exit_state {
             ExitState::Exited(reason) => Some(reason),

@@ -1,39 +1,28 @@
 //! The callee's side of calls: replies to callers on this node and on others.
 
 mod caller;
+mod remote;
 mod untyped;
 
 use std::fmt;
 use std::mem::ManuallyDrop;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
 
 pub(crate) use caller::LocalCaller;
-use parking_lot::Mutex;
+pub(crate) use remote::{RemoteCall, RemoteReply};
 use serde::Serialize;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 pub use untyped::AnyReply;
 use untyped::Held;
 pub(crate) use untyped::ReturnSlot;
 
 use crate::actor::cell::AnyCell;
-use crate::call::no_deadline::{NO_DEADLINE, ReplyDropped};
 use crate::call::{Answer, Failed};
+use crate::codec;
 use crate::codec::envelope::Envelope;
-use crate::codec::{self, Encoding};
-use crate::error::{CallError, CastError};
+use crate::error::CallError;
 use crate::hosting::handoff::Busy;
 use crate::panics::{discard, send_answer};
-use crate::remote::carrier::LaneKey;
-use crate::remote::evolving::COPY_WAS_READ;
-use crate::remote::peer::{Peer, PutPayload};
-use crate::remote::wire::{CallRef, Header};
-
-/// How long a call must have waited before the actor checks whether this node has stalled for long enough to lose the
-/// caller's session. 100 ms is shorter than any useful silent period, and lets most calls skip the lock that the check
-/// takes.
-const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 
 /// The handle with which an actor answers a call, immediately or later.
 ///
@@ -257,226 +246,3 @@ impl<R> fmt::Debug for Reply<R> {
 /// The destination of the reply to a call from another node. It is the untyped form of a `Reply`.
 #[derive(Debug, Default)]
 pub struct ReplyTo(pub(crate) Option<RemoteReply>);
-
-/// The reply handle of one call from another node.
-pub(crate) struct RemoteReply {
-    pub(crate) call: Arc<RemoteCall>,
-}
-
-/// The state of a call from another node, shared by its reply handle and the session reader that delivers the call.
-pub(crate) struct RemoteCall {
-    peer: Arc<Peer>,
-    call: CallRef,
-    callee: Arc<dyn AnyCell>,
-    arrived: Instant,
-    deadline: Instant,
-    /// The value of [`Peer::breaks`] when the call arrived.
-    breaks: u64,
-    /// The number of the peer's cancellations when the call arrived.
-    cancels: u64,
-    state: Mutex<ReplyState>,
-    /// The encoding of the call, if only one of the two builds has `evolve`.
-    encoding: OnceLock<Encoding>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReplyState {
-    /// The call is being decoded and enqueued. If that fails, the session reader answers.
-    Arriving,
-    /// The call is in the mailbox. If its reply is dropped unsent, the caller gets an error when the actor has exited.
-    Enqueued,
-    Sent,
-    Dropped,
-}
-
-impl RemoteCall {
-    pub(crate) fn new(
-        peer: Arc<Peer>,
-        call: CallRef,
-        callee: Arc<dyn AnyCell>,
-        time_left: Duration,
-    ) -> Arc<Self> {
-        let breaks = peer.breaks();
-        let cancels = peer.cancels.count();
-        let state = Mutex::new(ReplyState::Arriving);
-        let arrived = Instant::now();
-        Arc::new(Self {
-            peer,
-            call,
-            callee,
-            arrived,
-            deadline: arrived + time_left,
-            breaks,
-            cancels,
-            state,
-            encoding: OnceLock::new(),
-        })
-    }
-
-    #[cold]
-    pub(crate) fn set_encoding(&self, encoding: Encoding) {
-        self.encoding.get_or_init(|| encoding);
-    }
-
-    pub(crate) fn peer(&self) -> &Arc<Peer> {
-        &self.peer
-    }
-
-    pub(crate) fn number(&self) -> CallRef {
-        self.call
-    }
-
-    pub(super) fn deadline(&self) -> Instant {
-        self.deadline
-    }
-
-    pub(super) fn is_positional(&self) -> bool {
-        self.encoding.get() == Some(&Encoding::Positional)
-    }
-
-    /// Returns the same call with another callee. `self` then counts as answered.
-    pub(super) fn transfer(&self, callee: Arc<dyn AnyCell>) -> Arc<Self> {
-        *self.state.lock() = ReplyState::Sent;
-        Arc::new(Self {
-            peer: Arc::clone(&self.peer),
-            callee,
-            state: Mutex::new(ReplyState::Arriving),
-            encoding: OnceLock::new(),
-            ..*self
-        })
-    }
-
-    /// Whether the call has expired, or its session is or may be lost.
-    pub(super) fn is_given_up(&self) -> bool {
-        let now = Instant::now();
-        if self.deadline <= now {
-            return true;
-        }
-        if self.arrived + STANDSTILL_MIN <= now
-            && self.peer.session().is_some_and(|session| session.outlet.is_in_doubt())
-        {
-            return true;
-        }
-
-        // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
-        self.breaks != self.peer.breaks()
-    }
-
-    pub(crate) fn is_cancelled(&self) -> bool {
-        self.peer.cancels.contains(self.call, self.cancels) || self.breaks != self.peer.breaks()
-    }
-
-    /// Notes that the call is in the mailbox. Its reply may have been dropped already.
-    pub(crate) fn enqueued(self: &Arc<Self>) {
-        let mut state = self.state.lock();
-        match *state {
-            ReplyState::Arriving => *state = ReplyState::Enqueued,
-            ReplyState::Dropped => {
-                drop(state);
-                self.refuse_on_exit();
-            }
-            ReplyState::Enqueued | ReplyState::Sent => {}
-        }
-    }
-
-    /// Answers with an error on behalf of the callee. This fails only if the session is lost, which the
-    /// caller notices by itself.
-    pub(crate) fn refuse(&self, error: CallError) {
-        self.refuse_by(self.callee.core().lane(), error);
-    }
-
-    fn refuse_by(&self, lane: LaneKey, error: CallError) {
-        // Peers from before `TooLarge` was added cannot decode it, and it is not meant for answers.
-        let error = if matches!(error, CallError::TooLarge { .. }) {
-            CallError::BadMessage(error.to_string())
-        } else {
-            error
-        };
-
-        let header = Header::ReplyError { call: self.call, error };
-        let _ = self.peer.answer(lane, &header, &mut |_| Ok(()));
-    }
-
-    /// Answers a call whose reply was dropped, once the callee's exit reason is known.
-    fn refuse_on_exit(self: &Arc<Self>) {
-        if self.deadline - self.arrived == NO_DEADLINE {
-            // The caller ignores the second answer, which follows when the actor exits.
-            let call = Arc::clone(self);
-            ReplyDropped::send(&*self.callee, move |error| {
-                *call.state.lock() = ReplyState::Sent;
-                call.refuse(error);
-            });
-        }
-
-        let late = Arc::clone(self);
-        let waiting = Arc::clone(self);
-        self.callee.core().on_unanswerable(
-            Box::new(move |reason| late.refuse(CallError::Down(reason.clone()))),
-            Box::new(move || {
-                let is_answered = *waiting.state.lock() == ReplyState::Sent;
-                is_answered || Instant::now() >= waiting.deadline || waiting.is_cancelled()
-            }),
-        );
-    }
-}
-
-impl RemoteReply {
-    pub(super) fn fail(self, failed: Failed) {
-        let call = &self.call;
-        let lane = LaneKey::of_sender();
-        *call.state.lock() = ReplyState::Sent;
-
-        if failed.is_misleading() {
-            // This header tells the caller that a handler has had the call, so that it does not retry.
-            let header = Header::HandlerError { call: call.number(), error: failed.error };
-            let _ = call.peer.answer(lane, &header, &mut |_| Ok(()));
-        } else {
-            call.refuse_by(lane, failed.error);
-        }
-    }
-
-    pub(super) fn send(self, encode: PutPayload<'_>) {
-        let call = &self.call;
-        let lane = LaneKey::of_sender();
-        *call.state.lock() = ReplyState::Sent;
-
-        let sent = if call.encoding.get() == Some(&Encoding::Both) {
-            call.peer.reply(lane, call.number(), &mut |out| {
-                out.end().extend(COPY_WAS_READ);
-                encode(out)
-            })
-        } else {
-            call.peer.reply(lane, call.number(), encode)
-        };
-
-        if let Err(error) = sent
-            && let Some(why) = error.unsendable()
-        {
-            call.refuse_by(lane, CallError::BadMessage(format!("cannot send the reply: {why}")));
-        }
-    }
-}
-
-impl Drop for RemoteReply {
-    /// If the reply is dropped unsent because the actor is exiting, the exit reason is not known yet. The caller
-    /// therefore receives the reason once the actor has exited.
-    fn drop(&mut self) {
-        let mut state = self.call.state.lock();
-        match *state {
-            // The session reader sees this in `RemoteCall::enqueued`, or refuses the call itself.
-            ReplyState::Arriving => *state = ReplyState::Dropped,
-            ReplyState::Enqueued => {
-                *state = ReplyState::Dropped;
-                drop(state);
-                self.call.refuse_on_exit();
-            }
-            ReplyState::Sent | ReplyState::Dropped => {}
-        }
-    }
-}
-
-impl fmt::Debug for RemoteReply {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("RemoteReply").field(&self.call.peer).field(&self.call.number()).finish()
-    }
-}

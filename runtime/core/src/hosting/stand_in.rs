@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::actor::cell::ActorCell;
 use crate::actor::context::Cx;
-use crate::actor::start_and_exit::ExitReporter;
+use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::actor::{Actor, Result, Wire};
 use crate::error::SpawnError;
 use crate::lazy::LazyBox;
@@ -36,7 +36,7 @@ impl Node {
         let started =
             if self.is_closing() { Err(SpawnError::ShuttingDown) } else { ending.complete_start() };
         if let Err(error) = started {
-            ending.fail((error, ExitReason::Shutdown));
+            ending.fail(FailedStart { error, reason: ExitReason::Shutdown });
             return Pid::local(cell);
         }
         let cx = Cx::new(self.clone(), Arc::clone(&cell), None);

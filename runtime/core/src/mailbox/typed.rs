@@ -9,7 +9,6 @@ use std::task::{Context, Poll};
 use super::contention::Backoff;
 use super::state::{Locked, State, StopRequest};
 use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
-use super::waiting_senders::Wakeups;
 use super::{AnyMailbox, Arrival, Arrived, Dropped, Item, Overflow, Refused, Shared, Verdict};
 use crate::diagnostics::trace::TraceContext;
 use crate::drain::work_tracking::Incoming;

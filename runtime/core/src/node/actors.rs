@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::actor::Actor;
+use crate::actor::actor_task::ActorTask;
 use crate::actor::cell::{ActorCell, AnyCell};
 use crate::actor::lifecycle::{Core, ExitCleanup};
-use crate::actor::message_loop::ActorTask;
-use crate::actor::start_and_exit::ExitReporter;
+use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::diagnostics::awaiting::{self, Observed};
 use crate::diagnostics::problems::{Loss, Problem};
 use crate::diagnostics::trace;
@@ -68,6 +68,7 @@ impl Node {
             let start = move |node: &Self, reply| drop(node.start_actor::<A>(args, reply));
             return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
+
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.start_in(cell, args, spawn_reply)
     }
@@ -82,20 +83,24 @@ impl Node {
         self.0.counters.note_spawned();
         let options = &spawn_reply.options;
         let prepared = if options.is_set() { self.prepare(&*cell, options) } else { Ok(None) };
+
         let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
         // A caller should not have to wait for the service thread: under a paused clock, its timeout would expire at
         // once.
         let runs_inline = runs_inline || A::ON_SERVICE_THREAD;
+
         let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
         let handoff = match prepared {
             Ok(handoff) => handoff,
             Err(error) => {
                 discard(args);
-                return Started { cell: None, later: ending.fail((error, ExitReason::Normal)) };
+                let failed = FailedStart { error, reason: ExitReason::Normal };
+                return Started { cell: None, later: ending.fail(failed) };
             }
         };
+
         let serial = cell.core().pid().serial();
-        let inline = runs_inline.then(|| sender::begin_inline(serial)).flatten();
+        let inline = if runs_inline { sender::begin_inline(serial) } else { None };
         let (mut actor_task, begun) =
             if A::HAS_SYNC_INIT && inline.is_some() && handoff.is_none() && !trace::is_wanted() {
                 ActorTask::begin_sync(ending, Arc::clone(&cell), args)
@@ -109,6 +114,7 @@ impl Node {
             return Started { cell: None, later: actor_task.ending.fail(failed) };
         }
         drop(inline);
+
         let later = actor_task.ending.defer();
         let task =
             Box::pin(AsActor::new(serial, Observed::new(Arc::clone(&cell), actor_task.live())));
@@ -119,9 +125,12 @@ impl Node {
 
     /// Whether an exiting actor, other than the spawner, has a name that a start asks for.
     fn must_wait_for_name(&self, options: &Options) -> bool {
-        let is_spawner = |owner: &dyn AnyCell| options.parent.as_ref() == Some(owner.core().pid());
-        !options.has_waited_for_name
-            && self.exiting_owner(&options.names).is_some_and(|owner| !is_spawner(&*owner))
+        if options.has_waited_for_name {
+            return false;
+        }
+
+        let Some(owner) = self.exiting_owner(&options.names) else { return false };
+        options.parent.as_ref() != Some(owner.core().pid())
     }
 
     /// Calls `start` when the names are free. The wait counts towards the spawn's timeout, after which the start finds the
@@ -130,7 +139,8 @@ impl Node {
         let later = spawn_reply.defer();
         let node = self.clone();
         self.run(async move {
-            let (began, options) = (Instant::now(), &mut *spawn_reply.options);
+            let began = Instant::now();
+            let options = &mut *spawn_reply.options;
             node.wait_for_names(&options.names, options.timeout).await;
             options.timeout = options.timeout.saturating_sub(began.elapsed());
             options.has_waited_for_name = true;
@@ -147,15 +157,22 @@ impl Node {
     /// before the host does. So may the children that such an actor owns. The node's built-in services may start too: the shutdown needs them, so they are restarted
     /// until their supervisor stops.
     pub(crate) fn starts_while_closing(&self, options: &Options) -> bool {
-        let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
-        let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
-        let has_keyed_owner = |supervisor: &dyn AnyCell| {
-            let owner = supervisor.core().parent().and_then(|owner| self.cell_of(owner));
-            owner.is_some_and(|it| it.core().handoff().is_some() && !it.core().is_exiting())
-        };
-        options.handoff.is_some()
-            || options.is_stopped_by_owner
-            || supervisor.is_some_and(|cell| self.is_service(&cell) || has_keyed_owner(&*cell))
+        if options.handoff.is_some() || options.is_stopped_by_owner {
+            return true;
+        }
+
+        let Some(parent) = &options.parent else { return false };
+        if !options.supervised || !parent.is_local() {
+            return false;
+        }
+        let Some(supervisor) = self.cell(parent.serial()) else { return false };
+        if self.is_service(&supervisor) {
+            return true;
+        }
+
+        let Some(owner) = supervisor.core().parent() else { return false };
+        let Some(owner) = self.cell_of(owner) else { return false };
+        owner.core().handoff().is_some() && !owner.core().is_exiting()
     }
 
     /// Runs an actor's task on the threads that its type asks for.
@@ -172,6 +189,7 @@ impl Node {
         } else {
             Ok(task_or_thread::host(platform, core.type_name(), task))
         };
+
         match switch {
             Ok(switch) => core.set_kill_switch(switch),
             Err(error) => {
@@ -199,10 +217,15 @@ impl Node {
         if let Some(awaited) = &options.awaited {
             awaited.get_or_init(|| pid.clone());
         }
-        let parent = options.parent.as_ref().filter(|_| options.link);
-        if parent.is_some_and(|parent| !self.adopt(parent, pid.serial())) && options.supervised {
-            return Err(SpawnError::ShuttingDown);
+
+        let parent = options.linked_parent();
+        if let Some(parent) = parent {
+            let is_adopted = self.adopt(parent, pid.serial());
+            if !is_adopted && options.supervised {
+                return Err(SpawnError::ShuttingDown);
+            }
         }
+
         let handoff = self.register_spawn_names(options, pid)?;
         let handoff = handoff.or_else(|| options.handoff.clone());
         if let Some(parent) = parent {
@@ -226,6 +249,7 @@ impl Node {
         if cell.is_actor() {
             self.journal().note_end(cell, &end.reason);
         }
+
         let unhandled = cell.close_mailbox();
         report_discarded(cell, unhandled, &end.reason);
         if end.is_listed {
@@ -236,12 +260,14 @@ impl Node {
         self.disown(cell.core());
         // The cell must not be removed earlier, because monitoring an actor that is not found yields a `Down` at once.
         self.0.cells.remove(&pid.serial());
+
         let ExitCleanup { reason, farewell, .. } = end;
         self.log_exit(cell.core(), &reason);
         self.platform().note_exit(cell.core().type_name(), &reason);
         if let Some(farewell) = farewell {
             self.notify_bonds(cell, lane, farewell, &reason);
         }
+
         // This comes last, so that observers of the exit find the name free, the mailbox closed and the signals sent.
         cell.core().notify_exit_waiters(&reason);
         true
@@ -284,17 +310,21 @@ impl Node {
         // sessions as soon as that actor exits.
         farewell.links.sort_by_key(AnyPid::is_local);
         farewell.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
-        if let Some(parent) = cell.core().parent().filter(|it| !it.is_local() && self.is_closing())
+        if let Some(parent) = cell.core().parent()
+            && !parent.is_local()
+            && self.is_closing()
         {
             // On the lane of the exit, so that a supervisor cannot mistake the exit for a crash.
             parent.home().send_notice(cell.core().lane(), &Header::Leaving);
         }
+
         let exits = farewell.links.into_iter().map(|other| {
             let reason = self.exit_reason_for(&other, cell.core(), reason);
             (other, Signal::Exit { from: pid.clone(), reason, linked: true })
         });
         let exits = exits.collect();
         cell.core().send_exit_signals(self, exits);
+
         for (watcher, monitor) in farewell.watchers {
             let target = pid.clone();
             let reason = reason.clone();
@@ -330,8 +360,8 @@ impl Node {
         ended: &Core,
         reason: &ExitReason,
     ) -> ExitReason {
-        let is_stopped = || *reason == ExitReason::Shutdown && self.is_closing();
-        let is_spawner = || !other.is_local() && ended.parent() == Some(other);
-        if is_stopped() && is_spawner() { ExitReason::Killed } else { reason.clone() }
+        let is_stopped = *reason == ExitReason::Shutdown && self.is_closing();
+        let is_spawner = !other.is_local() && ended.parent() == Some(other);
+        if is_stopped && is_spawner { ExitReason::Killed } else { reason.clone() }
     }
 }

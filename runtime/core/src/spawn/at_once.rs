@@ -6,7 +6,7 @@ use super::{Options, Spawn};
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::actor::lifecycle::Core;
-use crate::actor::start_and_exit::ExitReporter;
+use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::error::SpawnError;
 use crate::node::Node;
 use crate::panics::discard;

@@ -301,7 +301,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::actor::message_loop::ActorTask;
+    use crate::actor::actor_task::ActorTask;
     use crate::testing::{DEADLINE, node};
 
     struct Empty;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{Destination, Reply};
+use super::{Destination, Reply, Returnable};
 use crate::call::Answer;
 use crate::error::CallError;
 use crate::hosting::gate::Gate;

@@ -1,0 +1,118 @@
+//! The options of a spawn. Most spawns set none, and then allocate nothing for them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::SPAWN_TIMEOUT_DEFAULT;
+use super::names::SpawnNames;
+use crate::actor::events::MonitorRef;
+use crate::actor::tasks::Request;
+use crate::diagnostics::awaiting::AwaitedChild;
+use crate::error::SpawnError;
+use crate::hosting::handoff::Handoff;
+use crate::lazy::Unset;
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::proto::supervision::{Restart, Shutdown};
+use crate::supervisor::restart_state::LentSlot;
+
+/// How much longer than the timeout of `init` a spawner waits for the answer. The actor's own node enforces that
+/// timeout as well, up to 128 ms late, and its answer confirms that the name is free again. A retry before that answer
+/// would be too early.
+const ANSWER_TIME: Duration = Duration::from_millis(250);
+
+/// The options of a spawn, other than the actor type and its arguments.
+#[derive(Debug, Clone)]
+pub(crate) struct Options {
+    pub(crate) parent: Option<AnyPid>,
+    pub(crate) link: bool,
+    pub(crate) monitor: Option<MonitorRef>,
+    pub(crate) names: SpawnNames,
+    pub(crate) timeout: Duration,
+    /// Whether `init` runs in its own task from the start, so that the spawner's timeout works even if `init` blocks.
+    pub(crate) apart: bool,
+    pub(crate) capacity: Option<usize>,
+    /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
+    pub(crate) supervised: bool,
+    /// When that supervisor restarts it.
+    pub(crate) restart: Restart,
+    /// The shutdown time of a supervisor's child, which the child's node enforces if the supervisor is gone.
+    pub(crate) shutdown: Option<Shutdown>,
+    /// Whether the start has already waited for an exiting actor to free its name.
+    pub(crate) has_waited_for_name: bool,
+    /// Whether the start fails if the singleton turns out to have run elsewhere when its strong name is granted.
+    pub(crate) runs_once: bool,
+    /// Whether its spawner stops the actor instead, in which case it may also start during the shutdown.
+    pub(crate) is_stopped_by_owner: bool,
+    /// Set if the parent receives the reply as an event instead of awaiting it.
+    pub(crate) request: Option<Request>,
+    /// The slot in which the actor leaves state for its next instance.
+    pub(crate) slot: Option<LentSlot>,
+    /// Set if an actor awaits this start of a supervisor's child.
+    pub(crate) awaited: Option<AwaitedChild>,
+    /// Set for a keyed actor.
+    pub(crate) handoff: Option<Arc<Handoff>>,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self::UNSET.clone()
+    }
+}
+
+impl Unset for Options {
+    const UNSET: &'static Self = &Self {
+        parent: None,
+        link: false,
+        monitor: None,
+        names: SpawnNames { local: None, cluster: None, groups: Vec::new() },
+        timeout: SPAWN_TIMEOUT_DEFAULT,
+        apart: false,
+        capacity: None,
+        supervised: false,
+        restart: Restart::Permanent,
+        shutdown: None,
+        has_waited_for_name: false,
+        runs_once: false,
+        is_stopped_by_owner: false,
+        request: None,
+        slot: None,
+        awaited: None,
+        handoff: None,
+    };
+}
+
+impl Options {
+    /// The parent, if the child is linked to it.
+    pub(crate) fn linked_parent(&self) -> Option<&AnyPid> {
+        if self.link { self.parent.as_ref() } else { None }
+    }
+
+    /// How long the spawner waits for the outcome of the spawn.
+    pub(super) fn answer_timeout(&self) -> Duration {
+        self.timeout.saturating_add(ANSWER_TIME)
+    }
+
+    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent,
+    /// clears the link and the monitor.
+    pub(super) fn settle_parent(
+        &mut self,
+        node: &Node,
+        serial: Option<u64>,
+    ) -> Result<(), SpawnError> {
+        if let Some(serial) = serial {
+            self.parent = Some(node.own_pid(serial));
+        }
+
+        let Some(parent) = &self.parent else {
+            self.link = false;
+            self.monitor = None;
+            return Ok(());
+        };
+        if parent.instance() != node.instance() {
+            let why = format!("the parent {parent} must run on the spawning node, {}", node.name());
+            return Err(SpawnError::BadArguments(why));
+        }
+        Ok(())
+    }
+}
