@@ -4,14 +4,8 @@ use std::future::Future;
 use std::panic::Location;
 use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use tokio::time::Instant;
-
-/// The delay between the first two checks of a condition. It doubles up to [`POLL_MAX`].
-const POLL_MIN: Duration = Duration::from_micros(100);
-
-/// Longest time between two checks of a condition.
-const POLL_MAX: Duration = Duration::from_millis(10);
 
 /// The error that `until` returns if its condition does not become true in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,12 +46,11 @@ pub fn until(
     let place = Location::caller();
     async move {
         let deadline = Instant::now() + within;
-        let mut wait = POLL_MIN;
+        let mut pauses = RetryPolicy::CONDITION.pauses();
         // The deadline also applies to a check that never returns.
         let polling = async {
             while !holds().await {
-                tokio::time::sleep(wait).await;
-                wait = backoff_delay(wait, 1, POLL_MAX);
+                tokio::time::sleep(pauses.next_pause()).await;
             }
         };
         tokio::time::timeout_at(deadline, polling).await.map_err(|_| NeverTrue { place, within })

@@ -16,7 +16,7 @@ use crate::proto::places::{DiscoveredNode, Input, Output, State};
 use crate::strategy::{DiscoveryError, DiscoveryStrategy, LocalNode};
 
 /// Timeout of one poll of a strategy.
-const LOOK_MAX: Duration = Duration::from_secs(10);
+pub(crate) const LOOK_MAX: Duration = Duration::from_secs(10);
 
 /// The discovery of one node.
 #[derive(Debug)]

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use starlings_replication::proto::batch;
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use crate::proto::mesh::wire::{Known, Message};
-use crate::proto::mesh::{ASK_MAX, Input, KNOWN_MAX, Output, State};
+use crate::proto::mesh::{Input, KNOWN_MAX, Output, State};
 
 /// One node of a mesh.
 #[derive(Debug)]
@@ -59,7 +60,11 @@ impl Mesh {
             }
         }
         let due = self.state.deadline();
-        assert!(due.is_none_or(|due| due <= self.now + ASK_MAX), "{due:?} at {:?}", self.now);
+        assert!(
+            due.is_none_or(|due| due <= self.now + RetryPolicy::ANTI_ENTROPY.max),
+            "{due:?} at {:?}",
+            self.now
+        );
     }
 }
 

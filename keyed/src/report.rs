@@ -1,8 +1,7 @@
 //! The report `keyed`, which has one row for each kind that the node hosts.
 
-use std::time::Duration;
-
 use starlings_replication::{Cell, Reports, Rows};
+use starlings_runtime::service::INSPECTION_WAIT_MAX;
 use starlings_runtime::{Node, NodeId};
 use tokio::time::{Instant, timeout_at};
 
@@ -11,10 +10,6 @@ use crate::kind::KeyedActors as _;
 use crate::proto::KindInfo;
 use crate::service;
 use crate::stats::Stats;
-
-/// How long the report waits for the hosts, which cannot answer while the program blocks its threads. It is the time that
-/// the report `tree` gives a supervisor.
-const HOST_WAIT_MAX: Duration = Duration::from_millis(500);
 
 const KEYED: &[&str] = &[
     "kind",
@@ -45,7 +40,7 @@ async fn fill(node: Node, mut rows: Rows) -> Rows {
     let asked: Vec<_> = hosts.into_iter().map(ask).collect();
     let kinds = node.kinds();
     // A call's own timeout would run on the program's threads.
-    let deadline = Instant::now() + HOST_WAIT_MAX;
+    let deadline = Instant::now() + INSPECTION_WAIT_MAX;
     for (kind, counts) in asked {
         let Some(info) = kinds.iter().find(|info| info.name == kind.as_str()) else { continue };
         let mut row = placement_cells(info, node.name());

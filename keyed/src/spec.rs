@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::{HoldsKey, Hosted};
+use starlings_runtime::service::{HoldsKey, Hosted, SHUTDOWN_DEFAULT};
 use starlings_runtime::{
     AnyPid, BoxFuture, ChildSpec, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec,
 };
@@ -31,9 +31,6 @@ const IDLE_BYTES_DEFAULT: usize = 256 << 20;
 
 /// How many actors of a kind start at a time on one node by default, and how many stop.
 const CONCURRENCY_DEFAULT: usize = 256;
-
-/// How long an actor may take to finish its messages and stop by default, as a child may.
-const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
 /// Declares keyed actors, also known as virtual actors or cluster sharding: one actor for each key.
 ///

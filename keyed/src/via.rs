@@ -4,9 +4,8 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
-use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, OpenCall, Retry};
+use starlings_runtime::service::{Address, CAST_WAIT_MAX, Need, OWNER_WAIT_MAX, OpenCall, Retry};
 use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
@@ -15,12 +14,6 @@ use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
 use crate::kind::Kind;
 use crate::proto::Refusal;
-
-/// How long a message waits while no node has its key. 5 s, as a call waits for its answer.
-const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// How long a message waits in total while its key moves or its actor starts.
-const MOVE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The address of a key's actor on any node, returned by [`Kind::via`]. A message starts the actor if it is not
 /// running.
@@ -39,7 +32,7 @@ struct Deadline(Option<Instant>);
 
 impl Deadline {
     fn get(&mut self, node: &Node) -> Instant {
-        let time = || node.start_wait_max().map_or(MOVE_WAIT_MAX, |max| max.min(MOVE_WAIT_MAX));
+        let time = || node.start_wait_max().map_or(CAST_WAIT_MAX, |max| max.min(CAST_WAIT_MAX));
         *self.0.get_or_insert_with(|| Instant::now() + time())
     }
 }

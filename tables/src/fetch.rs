@@ -10,12 +10,12 @@ mod excerpt;
 mod serving;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::NodeId;
+use starlings_runtime::service::RECHECK_INTERVAL;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -31,9 +31,6 @@ pub(crate) const FETCH: u32 = 8;
 
 /// Most bytes of rows in one excerpt: twice the largest transaction.
 const FETCH_BYTES_MAX: usize = 8 << 20;
-
-/// How long a guest waits before it repeats a question to the same leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Question {
@@ -182,7 +179,7 @@ impl Tables {
             let bytes =
                 self.driver().ask(leader, Batch::of(FETCH, Need::Required, question)).await.ok();
             match bytes.and_then(|bytes| batch::read(&bytes).ok()?.first()?.read().map(|it| it.0)) {
-                None | Some(Answer::Unavailable) => sleep(RETRY_PAUSE).await,
+                None | Some(Answer::Unavailable) => sleep(RECHECK_INTERVAL).await,
                 Some(answer) => return answer,
             }
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::FAR_FUTURE;
 use starlings_runtime::{Alarm, AnyPid, Escaped, Node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -26,9 +27,6 @@ use crate::store::ClaimId;
 use crate::suspension::{Lease, Validity, suspended};
 use crate::transaction::Tx;
 pub use claim::Locking;
-
-/// Replaces a time that no clock can represent: some thirty years.
-const FAR: Duration = Duration::from_secs(1_000_000_000);
 
 /// A fencing token, which increases each time a key's lock is granted.
 ///
@@ -207,7 +205,7 @@ impl Lock {
     }
 
     fn end_after(&self, time: Duration) {
-        let time = time.min(FAR);
+        let time = time.min(FAR_FUTURE);
         let granted = Arc::downgrade(&self.0);
         let tables = &self.0.holder.tables;
         self.0.until.store(micros(tables.driver().now() + time), Ordering::Release);

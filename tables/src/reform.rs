@@ -7,12 +7,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::Driver;
 use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_runtime::service::outlasts;
 use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};
 use tokio::time::{Instant, sleep};
 
 use crate::effects::Shared;
 use crate::error::TableError;
-use crate::proto::{ReformError, State};
+use crate::proto::{HEARTBEAT, ReformError, SILENCE_MAX, State};
 use crate::service::Tables;
 
 /// The message number of a request to reform, and of its answer.
@@ -21,6 +22,8 @@ const REFORM: u32 = 5;
 /// How long `reform` waits for a group without a quorum to count as lost. 15 s: a leader needs up to 6 s to step down, and
 /// the group must then be leaderless for 5 s.
 const REFORM_WAIT_MAX: Duration = Duration::from_secs(15);
+const _: () =
+    assert!(outlasts(REFORM_WAIT_MAX, SILENCE_MAX.saturating_mul(2).saturating_add(HEARTBEAT)));
 
 /// The time between two attempts.
 pub(crate) const RETRY: Duration = Duration::from_millis(20);

@@ -2,22 +2,15 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{Pauses, RetryPolicy, outlasts};
 use tokio::time::{Instant, sleep};
 
-use crate::proto::WAIT_MAX;
+use crate::proto::{SILENCE_MAX, WAIT_MAX};
 
 /// How long an operation waits for slow voters or an unknown outcome. 15 s outlasts the election after a leader has fallen
 /// silent. Without a limit, an actor on a minority node would block in its handler, and answer no read until the partition heals.
 pub(crate) const OUTAGE_MAX: Duration = Duration::from_secs(15);
-
-/// The delay before an operation is tried again. It doubles up to the maximum.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
-
-pub(crate) fn retry_pause(attempts: u32) -> Duration {
-    backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)
-}
+const _: () = assert!(outlasts(OUTAGE_MAX, SILENCE_MAX));
 
 /// Why an attempt has neither succeeded nor been refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,23 +26,22 @@ pub(crate) enum Setback {
 #[derive(Debug)]
 pub(crate) struct Retries {
     began: Instant,
-    count: u32,
+    pauses: Pauses,
 }
 
 impl Retries {
     pub(crate) fn begin() -> Self {
-        Self { began: Instant::now(), count: 0 }
+        Self { began: Instant::now(), pauses: RetryPolicy::TRANSIENT.pauses() }
     }
 
     /// Waits until the next attempt is due, or returns `false` if the operation must fail. One attempt can take all of the time on
     /// a connection that hangs, so there is always a second one.
     pub(crate) async fn allow_another(&mut self, setback: Setback) -> bool {
         let time_max = if setback == Setback::Unavailable { WAIT_MAX } else { OUTAGE_MAX };
-        if self.count > 0 && self.began.elapsed() >= time_max {
+        if self.pauses.has_paused() && self.began.elapsed() >= time_max {
             return false;
         }
-        sleep(retry_pause(self.count)).await;
-        self.count += 1;
+        sleep(self.pauses.next_pause()).await;
         true
     }
 }

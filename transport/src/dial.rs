@@ -1,9 +1,8 @@
 //! Dials a node: opens all lanes of a session, and retries for as long as the refusals are transient.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -16,13 +15,6 @@ mod identify;
 
 use attempt::{Attempt, AttemptError};
 pub(crate) use identify::identify;
-
-/// The pause before the first retry. It doubles with each retry, up to [`PAUSE_MAX`]. Most transient refusals are
-/// caused by a simultaneous dial, whose handshake takes about this long.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-
-/// The longest pause before a retry.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Waits for a session with `node`, and dials the node unless a dial is in progress. The dial goes to `address`, which
 /// is remembered if it leads to the node. Without an address, all known addresses are tried. The dial starts during
@@ -169,7 +161,7 @@ impl<R: Receiver> DialLoop<R> {
             address.iter().for_each(|it| self.hub.note_failure(it, &error.to_string(), is_refusal));
             Some(error)
         };
-        let mut pause = PAUSE_MIN;
+        let mut pauses = RetryPolicy::CONNECT.pauses();
         let mut last = ConnectError::Timeout(self.node.clone());
         while Instant::now() < deadline {
             let id = self.hub.settings.random();
@@ -190,8 +182,7 @@ impl<R: Receiver> DialLoop<R> {
                     }
                 }
             }
-            sleep(pause).await;
-            pause = backoff_delay(pause, 1, PAUSE_MAX);
+            sleep(pauses.next_pause()).await;
         }
         Some(last)
     }

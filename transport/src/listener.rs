@@ -2,9 +2,9 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use starlings_runtime::Escaped;
+use starlings_runtime::service::SOCKET_ERROR_PAUSE;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, interval_at, sleep, timeout_at};
 
@@ -23,9 +23,6 @@ use crate::wire::{self, Opening, Refusal};
 /// see [`crate::proto::places`]. The limit is a quarter of a process's usual limit on file descriptors. It is enough
 /// for a whole cluster to reconnect at once, because each handshake takes only a few milliseconds.
 pub const HANDSHAKES_MAX: usize = 256;
-
-/// The pause after `accept` fails, for example because the process has run out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Accepts connections until the node shuts down, and drives the deadlines of connection attempts. A node that does not
 /// listen runs this too, since it dials.
@@ -60,7 +57,7 @@ pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept an incoming connection; retrying");
-                    sleep(ACCEPT_PAUSE).await;
+                    sleep(SOCKET_ERROR_PAUSE).await;
                 }
             },
         }

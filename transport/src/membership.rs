@@ -8,10 +8,10 @@
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::SOCKET_ERROR_PAUSE;
 use tokio::net::UdpSocket;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
@@ -34,9 +34,6 @@ use names::Resolver;
 /// The maximum number of datagrams that are handled in a row before the deadlines are checked. If more are waiting, the
 /// node considers itself slow: at the rate of gossip, this many take seconds to arrive.
 const BURST: usize = 64;
-
-/// The pause after the system could not receive a datagram.
-const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Configures gossip membership for a node.
 #[derive(Debug, Clone)]
@@ -272,7 +269,7 @@ pub(crate) async fn drive_membership<R: Receiver>(membership: Arc<Membership<R>>
                 Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot receive a gossip datagram");
-                    sleep(RECEIVE_PAUSE).await;
+                    sleep(SOCKET_ERROR_PAUSE).await;
                 }
             },
             () = hub.clock.sleep_until(deadline) => membership.on_elapsed(&mut outbox),

@@ -13,8 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::disk::{self, Failure};
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{Problem, RetryPolicy};
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
 use tokio::sync::Mutex;
 use tokio::task::coop::consume_budget;
@@ -192,7 +191,8 @@ impl Saver {
     async fn elapsed(&mut self, _elapsed: Elapsed, cx: &mut Cx<Self>) {
         let is_due = self.target.cache.driver.read(State::has_unsaved) || self.is_moved().await;
         let is_saved = !is_due || self.target.file.save(&self.target.cache).await.is_ok();
-        self.pause = if is_saved { SAVE_INTERVAL } else { backoff_delay(self.pause, 1, RETRY_MAX) };
+        let policy = RetryPolicy::new(SAVE_INTERVAL, RETRY_MAX);
+        self.pause = if is_saved { policy.first } else { policy.pause_after(self.pause) };
         self.timeout = Some(cx.timeout(self.pause, Elapsed));
     }
 }

@@ -17,10 +17,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::{Service, detached_child};
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Lasting, Problem};
+use starlings_runtime::service::{Lasting, Problem, RetryPolicy};
 use starlings_runtime::{
-    Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
-    SupervisorSpec, actor, spec,
+    ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor, SupervisorSpec,
+    actor, spec,
 };
 
 use super::CacheError;
@@ -29,13 +29,6 @@ use super::open::OpenCache;
 
 /// The local name of the supervisor.
 const SUPERVISOR: &str = "starlings.caches";
-
-/// The delay before the first restart of a server or saver.
-const RESTART_DELAY_MIN: Duration = Duration::from_millis(1);
-
-/// The longest delay before a restart. With 100 ms, an actor that always fails costs little, and replication pauses only
-/// briefly.
-const RESTART_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// How long to wait for a killed server to exit. A server has many await points, so it takes longer only if its thread is
 /// blocked.
@@ -56,7 +49,8 @@ struct Supervised {
 pub fn children() -> ChildSpec {
     let custodian = spec::<Custodian>(()).id("custodian");
     // Giving up on one cache would stop all others, so delays limit the restarts instead.
-    let supervisor = SupervisorSpec::one_for_one().intensity(usize::MAX, RESTART_DELAY_MAX);
+    let supervisor =
+        SupervisorSpec::one_for_one().intensity(usize::MAX, RetryPolicy::TRANSIENT.max);
     supervisor.name(SUPERVISOR).child(custodian).into_child("caches")
 }
 
@@ -114,7 +108,7 @@ impl Role {
             Self::Server => detached_child(open.cache.service()),
             Self::Saver => open.saver()?,
         };
-        Some(child.id(self.id(open)).backoff(Backoff::new(RESTART_DELAY_MIN, RESTART_DELAY_MAX)))
+        Some(child.id(self.id(open)).backoff(RetryPolicy::TRANSIENT.backoff()))
     }
 }
 

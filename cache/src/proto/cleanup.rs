@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::RetryPolicy;
 
 use super::peers::Peers;
 use super::replicas::{Replica, Replicas};
@@ -49,7 +49,7 @@ impl Cleanup {
             return;
         }
         if is_syncing {
-            self.at = now + RETRY_MIN;
+            self.at = now + RetryPolicy::BACKGROUND.first;
             return;
         }
         self.at = now + TIDY_PAUSE;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::RetryPolicy;
 
 #[derive(Debug, Default)]
 pub(super) struct Inflow {
@@ -37,13 +37,13 @@ impl Inflow {
 
     /// Sets the relay that is asked for the operations, or clears it.
     pub(super) fn ask(&mut self, now: Duration, relay: Option<NodeInstance>) {
-        self.relay = relay.map(|relay| (relay, now + RETRY_MIN));
+        self.relay = relay.map(|relay| (relay, now + RetryPolicy::BACKGROUND.first));
     }
 
     /// Postpones repeating the request, because operations have arrived.
     pub(super) fn postpone(&mut self, now: Duration) {
         if let Some((_, again_at)) = &mut self.relay {
-            *again_at = now + RETRY_MIN;
+            *again_at = now + RetryPolicy::BACKGROUND.first;
         }
     }
 

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Message, Need, encode};
-use starlings_replication::proto::readers::{RETRY_MAX, RETRY_MIN};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::RetryPolicy;
 
 use super::context::CausalContext;
 use super::entry::{Dot, Entry};
@@ -214,7 +214,7 @@ impl Receiver<'_> {
             listed: Vec::new(),
             is_fresh: self.is_empty(first),
             retry_at: now,
-            timeout: RETRY_MIN,
+            timeout: RetryPolicy::BACKGROUND.first,
             has_gap: false,
             has_kept: false,
             unread: VecDeque::new(),
@@ -310,7 +310,7 @@ impl Receiver<'_> {
             }
         } else if let Some(sync) = self.sync_receiver.sync.as_mut().filter(|it| it.retry_at <= now)
         {
-            sync.timeout = RETRY_MAX.min(2 * sync.timeout);
+            sync.timeout = RetryPolicy::BACKGROUND.pause_after(sync.timeout);
             self.request_sync(now, outbox);
         }
     }
@@ -441,7 +441,7 @@ impl Receiver<'_> {
         sync.has_gap = false;
         sync.retry_at = now + sync.timeout;
         if sync.part > first {
-            sync.timeout = RETRY_MIN.max(sync.timeout * 3 / 4);
+            sync.timeout = RetryPolicy::BACKGROUND.first.max(sync.timeout * 3 / 4);
         }
         let is_over = head.to == u64::MAX
             || (sync.part..PARTS).all(|part| !self.is_lacking(&sync.reason, part));

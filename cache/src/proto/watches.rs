@@ -6,6 +6,7 @@ use std::time::Duration;
 use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::service::RetryPolicy;
 
 use super::entry::Entry;
 
@@ -39,13 +40,6 @@ struct Pause {
     until: Duration,
 }
 
-/// The shortest time between two snapshots for a slow subscriber. It doubles while the subscriber stays slow.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-
-/// The longest time between two snapshots. With one minute, a subscriber that never keeps up has few snapshots queued,
-/// and they cost little to make.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-
 /// The latest entries of keys that have changed.
 pub(crate) type Changes = OrdMap<Arc<[u8]>, Option<Entry>>;
 
@@ -77,7 +71,8 @@ impl Watches {
             let now = self.checked_at;
             let pause = self.pauses.entry(watch).or_default();
             let is_slow = now < pause.until + pause.length;
-            pause.length = if is_slow { PAUSE_MAX.min(2 * pause.length) } else { PAUSE_MIN };
+            let policy = RetryPolicy::REDELIVER;
+            pause.length = if is_slow { policy.pause_after(pause.length) } else { policy.first };
             pause.until = now + pause.length;
         }
     }

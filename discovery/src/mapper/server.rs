@@ -5,11 +5,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::Incarnation;
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::SOCKET_ERROR_PAUSE;
 use starlings_transport::Seal;
 use starlings_transport::arrivals::{Arrivals, Place};
 use starlings_transport::proto::places::Room;
@@ -30,9 +30,6 @@ const DESCRIPTORS_DEFAULT: usize = if cfg!(target_os = "macos") { 256 } else { 1
 
 /// Most lists that are sent concurrently. Each is up to 1.8 MB, and stays in memory until its reader has taken it.
 const LISTS_MAX: usize = 32;
-
-/// The pause after `accept` fails, for example because the process is out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Limits the names to a quarter of the process's file descriptors, leaving the rest for sessions and files.
 pub(super) fn names_max() -> usize {
@@ -81,7 +78,7 @@ impl Server {
                     }
                     Err(error) => {
                         tracing::debug!(%error, "the port mapper cannot accept a connection");
-                        sleep(ACCEPT_PAUSE).await;
+                        sleep(SOCKET_ERROR_PAUSE).await;
                     }
                 },
                 () = opens, if room != Room::Now => {}

@@ -34,7 +34,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 
 #[cfg(test)]
@@ -49,14 +49,6 @@ pub(crate) const KNOWN_MAX: usize = 256;
 
 /// Longest address that is accepted from another node, in bytes. Gossip has the same limit.
 pub(crate) const ADDRESS_BYTES_MAX: usize = 255;
-
-/// The delay from a peer connecting or disconnecting to the next anti-entropy request. The delay then doubles each
-/// time, up to [`ASK_MAX`].
-pub(crate) const ASK_MIN: Duration = Duration::from_secs(1);
-
-/// The interval of anti-entropy requests in a stable cluster. Each costs about 40 bytes per node of the cluster, in
-/// each direction.
-pub(crate) const ASK_MAX: Duration = Duration::from_secs(60);
 
 /// How long a peer has to send its address before it is assumed not to take part in a mesh. This is longer than the
 /// usual silent period, after which a hung peer loses its session. An address that arrives later is still accepted.
@@ -111,6 +103,7 @@ pub(crate) struct State {
     /// The peer that was last asked for everything that it knows.
     asked: NodeId,
     ask_at: Duration,
+    /// The time between two anti-entropy requests. Each costs about 40 bytes per node of the cluster, in each direction.
     ask_pause: Duration,
 }
 
@@ -150,7 +143,7 @@ impl State {
         let asked = me.clone();
         let (any_port, seen_at) = Default::default();
         let ask_at = Duration::MAX;
-        let ask_pause = ASK_MIN;
+        let ask_pause = RetryPolicy::ANTI_ENTROPY.first;
         Self { me, address, any_port, seen_at, peers, asked, ask_at, ask_pause }
     }
 
@@ -335,15 +328,15 @@ impl State {
 
     /// Asks a peer soon, since messages may have been missed.
     fn ask_soon(&mut self, now: Duration) {
-        self.ask_at = self.ask_at.min(now + ASK_MIN);
-        self.ask_pause = ASK_MIN;
+        self.ask_at = self.ask_at.min(now + RetryPolicy::ANTI_ENTROPY.first);
+        self.ask_pause = RetryPolicy::ANTI_ENTROPY.first;
     }
 
     fn on_elapsed(&mut self, now: Duration, outbox: &mut Vec<Output>) {
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
         }
-        self.ask_pause = backoff_delay(self.ask_pause, 1, ASK_MAX);
+        self.ask_pause = RetryPolicy::ANTI_ENTROPY.pause_after(self.ask_pause);
         self.ask_at = now + self.ask_pause;
         for (node, peer) in &mut self.peers {
             if matches!(peer.met, Met::NotYet(since) if since + MEET_MAX <= now) {

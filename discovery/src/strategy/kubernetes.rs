@@ -22,12 +22,14 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use starlings_runtime::BoxFuture;
+use starlings_runtime::service::outlasts;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::http::{Answer, Server};
 use super::url::{options, with_port};
 use super::{DiscoveryError, DiscoveryStrategy, INTERVAL, LocalNode, read};
+use crate::finder::LOOK_MAX;
 use crate::proto::places::DiscoveredNode;
 use objects::{List, Objects};
 
@@ -41,6 +43,7 @@ const PAGE: usize = 500;
 
 /// How long a poll waits for changes. This is shorter than the timeout of a poll.
 const ROUND: Duration = Duration::from_secs(8);
+const _: () = assert!(outlasts(LOOK_MAX, ROUND));
 
 /// How long a poll collects further changes after the first, since pods often start in batches.
 const BATCH_WINDOW: Duration = Duration::from_millis(100);

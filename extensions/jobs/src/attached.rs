@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::outlasts;
 use starlings_runtime::{Actor, AnyPid, Cx, Down, ExitReason, Node, Reply, Timeout};
 use tokio::time::Instant;
 
-use crate::endpoint::Source;
-use crate::proto::roster::Roster;
+use crate::endpoint::{CALL_TIMEOUT, Source};
+use crate::proto::roster::{LEASE, Roster};
 use crate::proto::wire::{Body, Orders, Refusal, Request, Response, WorkerId};
 use crate::reports::{Listing, Summary};
 
@@ -19,6 +20,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// How long a poll waits for orders. It is shorter than a lease, so a worker that is not blocked polls between the timeout of
 /// an attempt and the time at which the roster gives that attempt up.
 const POLL_TIME: Duration = Duration::from_secs(10);
+const _: () = assert!(outlasts(LEASE, POLL_TIME));
+const _: () = assert!(outlasts(CALL_TIMEOUT, POLL_TIME));
 
 #[derive(Debug)]
 pub(crate) struct Tick;

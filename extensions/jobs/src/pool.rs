@@ -7,7 +7,7 @@ use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::service::{OpenCall, StoreError, backoff_delay};
+use starlings_runtime::service::{OpenCall, RetryPolicy, SHUTDOWN_DEFAULT, StoreError};
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Shutdown, Supervisor,
     spec,
@@ -18,7 +18,6 @@ use crate::endpoint::{Endpoint, Source};
 use crate::error::{JobError, PoolError};
 use crate::proto::micros;
 use crate::proto::wire::Payload;
-use crate::worker::SHUTDOWN_DEFAULT;
 use dispatcher::Elector;
 pub(crate) use dispatcher::{PoolDispatcher, PoolDispatcherMethods};
 
@@ -29,10 +28,6 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// How much longer a caller waits than the dispatcher, whose error says whether the function has begun.
 const ANSWER_MARGIN: Duration = Duration::from_secs(1);
-
-/// The delay before a caller looks for a dispatcher again. It doubles up to the maximum.
-const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(2);
-const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The declaration of a pool, which hands calls to its free [workers](crate::Worker::of_pool) in the order of their arrival.
 ///
@@ -111,7 +106,8 @@ impl PoolHandle {
         JobError::check_name(&self.name).map_err(bad)?;
         let args = args.map_err(|error| bad(JobError::of_arguments(error, VALUE_BYTES_MAX)))?;
         let (source, start) = (Source::Pool(self.name.clone()), Instant::now());
-        for searches in 0.. {
+        let mut pauses = RetryPolicy::TRANSIENT.pauses();
+        loop {
             let time_left = timeout.saturating_sub(start.elapsed());
             if time_left.is_zero() {
                 break;
@@ -132,7 +128,7 @@ impl PoolHandle {
                     }
                 }
             }
-            sleep(backoff_delay(SEARCH_PAUSE_MIN, searches, SEARCH_PAUSE_MAX).min(time_left)).await;
+            sleep(pauses.next_pause().min(time_left)).await;
         }
         Err(PoolError::Unavailable(format!("no connected node runs the pool \"{}\"", self.name)))
     }

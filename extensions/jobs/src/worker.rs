@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::SHUTDOWN_DEFAULT;
 use starlings_runtime::{
     AnyPid, BoxFuture, ChildSpec, ExitReason, Node, RemoteFunction, Shutdown, spec,
 };
@@ -33,7 +34,6 @@ pub(crate) use attempts::REPORTED_MAX;
 use keeper::Keeper;
 
 const SLOTS_DEFAULT: usize = 10;
-pub(crate) const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
 /// Runs one attempt, from its encoded arguments.
 pub(crate) type Handler =

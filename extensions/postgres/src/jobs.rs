@@ -23,7 +23,7 @@ use starlings_jobs::store::{
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{TableError, Tx};
 use tokio::time::{Instant, sleep};
@@ -32,7 +32,6 @@ use tokio_postgres::types::Type;
 
 use crate::connection::{DURABLY, Failure, TIMEOUT, get, only};
 use crate::parameters::Parameters;
-use crate::pool::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
 use crate::store::{JobChange, unsigned};
 use crate::{Postgres, Sql};
 use rows::{OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, id_in, json_of, options_in, status_in};
@@ -173,14 +172,14 @@ impl Postgres {
 async fn insist<T, F: Future<Output = Result<T, TableError>>>(
     request: impl Fn() -> F,
 ) -> Result<T, TableError> {
-    let (began, mut attempts) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut pauses = RetryPolicy::TRANSIENT.pauses();
     loop {
         match request().await {
             Err(TableError::NoQuorum(_)) if began.elapsed() < TIMEOUT => {}
             outcome => return outcome,
         }
-        sleep(backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)).await;
-        attempts += 1;
+        sleep(pauses.next_pause()).await;
     }
 }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{RetryPolicy, outlasts};
 use starlings_tables::store::DatabaseError;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -32,10 +32,7 @@ use lines::{Line, Lines};
 
 /// How long after it was sent the server still applies a statement that has a deadline.
 const DEADLINE: Duration = Duration::from_secs(4);
-
-/// The delay before a login, or a statement that was refused, is repeated. It doubles up to the maximum.
-pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
-pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+const _: () = assert!(outlasts(TIMEOUT, DEADLINE));
 
 pub(crate) struct Pool(Arc<Shared>);
 
@@ -205,7 +202,7 @@ impl Shared {
             return Err(Failure::Refused(conflict));
         }
         if attempts > 0 {
-            sleep(backoff_delay(RETRY_PAUSE_MIN, attempts - 1, RETRY_PAUSE_MAX)).await;
+            sleep(RetryPolicy::TRANSIENT.pause(attempts - 1)).await;
         }
         let permits = self.permits_for(kind).await?;
         if attempts == 0 && !line.has_conflict() {

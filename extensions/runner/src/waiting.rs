@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use starlings_core::nodes::{NotWorkingKind, note_held_back};
 use starlings_core::{discovery::node_at, prelude::*};
+use starlings_runtime::service::RECHECK_INTERVAL;
 use tokio::time::{Instant, sleep};
 
 use crate::Fallible;
-
-/// How often a condition is checked. It delays the start by at most this much.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often the cause is logged. A healthy start takes less time.
 pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(3);
@@ -34,7 +32,7 @@ pub(crate) async fn until_passed<F: Future<Output = Fallible>>(
             logged_at = Instant::now();
             tracing::warn!(node = %node.name(), %reason, "the service is waiting to start");
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(RECHECK_INTERVAL).await;
     }
     Ok(())
 }

@@ -1,17 +1,13 @@
 //! Counts the failures of one keyed actor type on this node, and logs each sort at most once every 10 s.
 
 use std::fmt::Display;
-use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Problem;
+use starlings_runtime::service::{Problem, WARNING_PAUSE};
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 use tracing::field::display;
-
-/// Shortest time between two warnings of one trouble.
-const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {

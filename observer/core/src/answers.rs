@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_core::actors::CALL_TIMEOUT_DEFAULT;
 use starlings_core::inspection::{Query, Report, ReportError, Reports};
 use starlings_core::runtime::ordered::OrdMap;
 use starlings_core::{CallError, Node, NodeExt as _, NodeId};
@@ -24,7 +25,8 @@ const TTL_COST_FACTOR: u32 = 75;
 const TTL_MAX: Duration = Duration::from_secs(120);
 
 /// The timeout of a request. The queried node itself gives up after 5 s.
-const ASK_TIME_MAX: Duration = Duration::from_secs(6);
+pub(crate) const ASK_TIME_MAX: Duration =
+    CALL_TIMEOUT_DEFAULT.saturating_add(Duration::from_secs(1));
 
 /// Most cached answers; beyond this, the least recently used is evicted. A page needs about twelve for each node.
 const ANSWERS_MAX: usize = 4096;

@@ -19,7 +19,7 @@ use starlings_core::runtime::ordered::OrdMap;
 
 use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
 use self::catalog::{KINDS, METRICS, Metric};
-use crate::answers::Answers;
+use crate::answers::{ASK_TIME_MAX, Answers};
 use crate::health::Health;
 
 /// Most values of a label that get their own series. The rest are summed as `other`.
@@ -27,9 +27,6 @@ const LABEL_VALUES_MAX: usize = 50;
 
 /// Most rows that are read from a report. A node has fewer types, caches and tables than this.
 const ROWS_MAX: usize = 10_000;
-
-/// How long a scrape waits for the reports, which themselves time out after 5 s.
-const WAIT_MAX: Duration = Duration::from_secs(6);
 
 /// What one scrape has read.
 #[derive(Debug)]
@@ -49,7 +46,7 @@ pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
     let mut reports = OrdMap::new();
     let mut failed = 0;
     for (name, asked) in asked {
-        match asked.within(WAIT_MAX).await.last.map(|answer| answer.report.clone()) {
+        match asked.within(ASK_TIME_MAX).await.last.map(|answer| answer.report.clone()) {
             Some(Ok(report)) => drop(reports.insert(name, report)),
             Some(Err(ReportError::NoReport { .. })) => {}
             Some(Err(_)) | None => failed += 1,

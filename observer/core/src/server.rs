@@ -12,6 +12,7 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use starlings_core::runtime::service::SOCKET_ERROR_PAUSE;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
@@ -30,9 +31,6 @@ const CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 /// Largest request head, in bytes. Browsers send the cookies of all programs on `localhost`.
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
-/// The pause after `accept` fails, for example because the process is out of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
 pub(crate) async fn drive(port: &Port, site: &Arc<Site>) {
     let mut open: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
@@ -40,7 +38,7 @@ pub(crate) async fn drive(port: &Port, site: &Arc<Site>) {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::debug!(target: LOG_TARGET, %error, "the observer cannot accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
                 continue;
             }
         };

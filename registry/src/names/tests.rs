@@ -2,13 +2,13 @@
 
 use std::future::pending;
 
+use starlings_runtime::service::OWNER_WAIT_MAX;
 use starlings_runtime::{
     AnyPid, CallError, Incarnation, Node, NodeInstance, NodeParts, Pid, actor,
 };
 use tokio::time::Instant;
 
 use super::conflict::{Policy, RESOLVE_MAX};
-use super::via::OWNER_WAIT_MAX;
 use crate::Registry as _;
 use crate::key::Key;
 

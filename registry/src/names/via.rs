@@ -2,16 +2,12 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, OpenCall, Retry};
+use starlings_runtime::service::{Address, Need, OWNER_WAIT_MAX, OpenCall, Retry};
 use starlings_runtime::{Actor, AnyPid, Call, CallError, CastError, Pid};
 use tokio::time::{Instant, timeout_at};
 
 use super::Names;
-
-/// Total time that a call waits for the name to have an owner. The limit is 5 s, like the default timeout of a call.
-pub(super) const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// An address that sends each message to the current owner of a cluster name.
 ///

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 
 /// The size in bytes above which nothing more is added to a batch. 32 KiB is half the size at which a message counts as
 /// long, so that other services are not held up.
@@ -19,13 +19,7 @@ pub const BATCH_BYTES: usize = 32 * 1024;
 /// refuses messages.
 pub const WINDOW_BYTES: usize = 256 * 1024;
 
-/// The time after which unacknowledged batches are sent again. It doubles up to [`RETRY_MAX`].
-pub const RETRY_MIN: Duration = Duration::from_secs(1);
-
-/// Longest time between two tries.
-pub const RETRY_MAX: Duration = Duration::from_secs(30);
-
-/// Time after which a refused batch is sent again; doubles up to [`RETRY_MIN`].
+/// Time after which a refused batch is sent again. It doubles up to the first pause for an unacknowledged batch.
 pub const REFUSED_MIN: Duration = Duration::from_millis(2);
 
 /// A reader's acknowledgement.
@@ -131,7 +125,7 @@ impl Readers {
         // A repeated acknowledgement does not postpone the retry, because the reader may still lack a lost batch.
         if reader.acked != acked || have.has_gap {
             reader.tries = 0;
-            reader.retry_at = now + RETRY_MIN;
+            reader.retry_at = now + RetryPolicy::BACKGROUND.first;
         }
         true
     }
@@ -145,7 +139,8 @@ impl Readers {
             reader.in_flight_bytes -= bytes;
             reader.sent = reader.sent_before;
         }
-        reader.held_until = now + backoff_delay(REFUSED_MIN, reader.refusals, RETRY_MIN);
+        let policy = RetryPolicy::new(REFUSED_MIN, RetryPolicy::BACKGROUND.first);
+        reader.held_until = now + policy.pause(reader.refusals);
         reader.refusals += 1;
     }
 
@@ -186,7 +181,7 @@ impl Readers {
         for node in readers {
             let Some(reader) = self.0.get_mut(node) else { continue };
             if reader.in_flight.is_empty() {
-                reader.retry_at = now + backoff_delay(RETRY_MIN, reader.tries, RETRY_MAX);
+                reader.retry_at = now + RetryPolicy::BACKGROUND.pause(reader.tries);
             }
             reader.sent_before = reader.sent.replace(to);
             reader.in_flight.push_back((to, bytes));

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use starlings_runtime::service::{RetryPolicy, outlasts};
 
 use super::batch::{Message, take_bytes, take_number};
 use super::feed::Span;
-use super::readers::{Have, RETRY_MIN};
+use super::readers::Have;
 
 /// The number of received bytes after which changes are acknowledged at once: a quarter of the window.
 pub const ACK_BYTES: usize = 64 * 1024;
@@ -14,6 +15,7 @@ pub const ACK_BYTES: usize = 64 * 1024;
 /// Longest time until changes are acknowledged. Far below the time after which they are sent again, and long
 /// enough that a steady trickle costs few messages.
 pub const ACK_WAIT: Duration = Duration::from_millis(200);
+const _: () = assert!(outlasts(RetryPolicy::BACKGROUND.first, ACK_WAIT));
 
 /// How far the copy of one node's facts has progressed in that node's feed.
 #[derive(Debug, Default)]
@@ -130,7 +132,7 @@ impl Reading {
     pub fn have(&mut self, now: Duration) -> Option<Have> {
         self.ack_at.filter(|at| *at <= now)?;
         // Repeat the report of a gap: it may be lost, and the other node may have nothing in flight that it would resend.
-        self.ack_at = self.has_gap.then_some(now + RETRY_MIN);
+        self.ack_at = self.has_gap.then_some(now + RetryPolicy::BACKGROUND.first);
         self.unacked_bytes = 0;
         Some(Have { change: self.change, has_gap: self.has_gap })
     }

@@ -7,14 +7,11 @@ use std::time::Duration;
 
 use starlings_runtime::AnyPid;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::service::RECHECK_INTERVAL;
 
 /// The maximum number of subscriptions to one service on one node; further ones are refused. 64 Ki allows one for each of
 /// many actors, and still exposes a leak.
 pub const SUBSCRIPTIONS_MAX: usize = 1 << 16;
-
-/// How often to check whether a lagging subscriber has room again. A mailbox cannot report that without extra work for
-/// every message.
-const LAG_POLL: Duration = Duration::from_millis(100);
 
 /// There are [`SUBSCRIPTIONS_MAX`] subscriptions already.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -120,7 +117,7 @@ impl<T: Ord + Clone> Subscriptions<T> {
         if self.lagging.is_empty() || now < self.poll_at {
             return None;
         }
-        self.poll_at = now + LAG_POLL;
+        self.poll_at = now + RECHECK_INTERVAL;
         Some(self.lagging.iter().copied().collect())
     }
 

@@ -4,7 +4,9 @@ pub(crate) mod backoff;
 pub(crate) mod bonds;
 #[cfg(test)]
 mod random;
+pub(crate) mod retry;
 pub(crate) mod routing;
 pub(crate) mod splitmix;
 pub(crate) mod stop;
 pub(crate) mod supervision;
+pub(crate) mod timeouts;

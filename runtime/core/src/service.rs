@@ -30,7 +30,9 @@
 //! | traces | [`CapturedTrace`] |
 //! | durations | [`Timing`], [`Sample`], [`TimingSummary`], [`BUCKET_BOUNDS`] |
 //! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Positional`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Broadcast`], [`Invoker`] |
-//! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
+//! | retries and random numbers | [`RetryPolicy`], [`Pauses`], [`backoff_delay`], [`splitmix64`] |
+//! | fixed pauses | [`RECHECK_INTERVAL`], [`SOCKET_ERROR_PAUSE`], [`STORAGE_ERROR_PAUSE`], [`START_PAUSE`], [`WARNING_PAUSE`] |
+//! | time limits | [`SHUTDOWN_DEFAULT`], [`SHARED_WAIT_MAX`], [`OWNER_WAIT_MAX`], [`INSPECTION_WAIT_MAX`], [`FAR_FUTURE`], [`outlasts`] |
 //! | the interface to the transport | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
 //!
 //! # Hidden methods
@@ -213,8 +215,15 @@ pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use crate::proto::backoff::backoff_delay;
+pub use crate::proto::retry::{
+    Pauses, RECHECK_INTERVAL, RetryPolicy, SOCKET_ERROR_PAUSE, START_PAUSE, STORAGE_ERROR_PAUSE,
+    WARNING_PAUSE,
+};
 pub use crate::proto::splitmix::splitmix64;
 pub use crate::proto::supervision::{Sight, Standing, Turns};
+pub use crate::proto::timeouts::{
+    FAR_FUTURE, INSPECTION_WAIT_MAX, OWNER_WAIT_MAX, SHARED_WAIT_MAX, SHUTDOWN_DEFAULT, outlasts,
+};
 pub use crate::remote::fingerprint::{Outline, Positional, Shape, Signature, make_up_values};
 pub use crate::remote::interface::{Interface, Operation, OperationKind};
 pub use crate::remote::invoking::Invoker;

@@ -1,12 +1,11 @@
 //! `placed` in an attached shell. A hidden node shares no names or keyed actors, so the answer comes from reports.
 
-use std::time::Duration;
-
 use serde_json::{Map, Value, json};
 use starlings::inspection::{Cell, Query, Report, ReportError};
 use starlings::{DEFAULT_SCOPE, Node, NodeExt as _, NodeId};
 use tokio::task::JoinSet;
 
+use super::placed::CLUSTER_WAIT;
 use super::reports::to_json;
 use crate::failure::Failure;
 use crate::session::{Outcome, Session, ensure_connected, peers_of};
@@ -14,9 +13,6 @@ use crate::words::Words;
 
 /// The scope in which each singleton has a process group of its candidates.
 const STANDBYS_SCOPE: &str = "starlings.standbys";
-
-/// How long the command waits for each node, so that a silent node does not block the operator.
-const NODE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Most rows that are read from one report.
 const ROWS_MAX: usize = 100_000;
@@ -85,7 +81,7 @@ async fn kinds(session: &mut Session, there: &NodeId) -> (Map<String, Value>, Ma
     for (host, address) in peers.into_iter().chain([(there.clone(), None)]) {
         let node = session.node.clone();
         asked.spawn(async move {
-            let keyed = tokio::time::timeout(NODE_WAIT_MAX, async {
+            let keyed = tokio::time::timeout(CLUSTER_WAIT, async {
                 ensure_connected(&node, &host, address).await?;
                 report(&node, &host, Query::new("keyed")).await
             });

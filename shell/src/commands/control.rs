@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use starlings::runtime::service::RetryPolicy;
 use tokio::time::Instant;
 
 use super::{COMMANDS, Command, family, named};
@@ -10,9 +11,6 @@ use crate::failure::Failure;
 use crate::session::{Answer, Outcome, Session};
 use crate::types::TYPES;
 use crate::words::Words;
-
-/// How often `await` repeats its command.
-const AWAIT_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) fn help(_: &mut Session, words: Words<'_>) -> Outcome {
     let text = help_text(words.rest())?;
@@ -102,6 +100,7 @@ pub(super) async fn wait(session: &mut Session, mut words: Words<'_>) -> Outcome
     }
     let deadline = Instant::now() + time;
     let mut last: Outcome = Ok(Value::Null.into());
+    let mut pauses = RetryPolicy::CONDITION.pauses();
     loop {
         match tokio::time::timeout_at(deadline, session.run(command)).await {
             Ok(Ok(answer)) if answer.value == wanted => return Ok(true.into()),
@@ -112,7 +111,7 @@ pub(super) async fn wait(session: &mut Session, mut words: Words<'_>) -> Outcome
         if Instant::now() >= deadline {
             return Err(timed_out(last));
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + AWAIT_INTERVAL)).await;
+        tokio::time::sleep_until(deadline.min(Instant::now() + pauses.next_pause())).await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde_json::Value;
+use starlings::actors::CALL_TIMEOUT_DEFAULT;
 use starlings::commands::Typed;
 use starlings::{AnyPid, CallError, NodeId, Pid, Remote as _};
 
@@ -17,9 +18,6 @@ use crate::types::{
 };
 use crate::words::Words;
 
-/// The default timeout of a call, as in the library.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
 /// A method of an actor, with arguments that are not parsed yet.
 struct Request<'a> {
     pid: AnyPid,
@@ -30,7 +28,9 @@ struct Request<'a> {
 
 pub(super) async fn cast(session: &mut Session, words: Words<'_>) -> Outcome {
     let request = Request::read(session, words).await?;
-    if let Some(outcome) = request.send_via_command_server(session, false, TIMEOUT).await {
+    if let Some(outcome) =
+        request.send_via_command_server(session, false, CALL_TIMEOUT_DEFAULT).await
+    {
         return outcome;
     }
     let node = session.node.clone();
@@ -48,7 +48,7 @@ pub(super) async fn cast(session: &mut Session, words: Words<'_>) -> Outcome {
 }
 
 pub(super) async fn run(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let timeout = words.take_timeout().unwrap_or(TIMEOUT);
+    let timeout = words.take_timeout().unwrap_or(CALL_TIMEOUT_DEFAULT);
     let place: NodeId = words.need("NODE")?.parse()?;
     let ms = words.parse("MS")?;
     words.end()?;
@@ -57,7 +57,7 @@ pub(super) async fn run(session: &mut Session, mut words: Words<'_>) -> Outcome 
 }
 
 pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let timeout = words.take_timeout().unwrap_or(TIMEOUT);
+    let timeout = words.take_timeout().unwrap_or(CALL_TIMEOUT_DEFAULT);
     let request = Request::read(session, words).await?;
     if let Some(outcome) = request.send_via_command_server(session, true, timeout).await {
         return outcome;

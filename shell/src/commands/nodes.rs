@@ -1,10 +1,10 @@
 //! Nodes.
 
 use std::fmt;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use starlings::actors::CALL_TIMEOUT_DEFAULT;
 use starlings::nodes::{NodeExt as _, forget_on};
 use starlings::{Node, NodeId, SpawnError};
 
@@ -12,9 +12,6 @@ use crate::failure::Failure;
 use crate::peers::Peer;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
-
-/// The default timeout of `ready`, the same as that of a call.
-const READY_WAIT: Duration = Duration::from_secs(5);
 
 /// The identity of a node: the shell's greeting, and the answer of `node`.
 #[derive(Debug, Serialize)]
@@ -117,7 +114,7 @@ pub(super) async fn monitor_nodes(session: &mut Session, words: Words<'_>) -> Ou
 }
 
 pub(super) async fn ready(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let time = words.millis_or(READY_WAIT)?;
+    let time = words.millis_or(CALL_TIMEOUT_DEFAULT)?;
     let ready = tokio::time::timeout(time, session.node.ready()).await;
     ready.map_err(|_| {
         Failure::new("Timeout", "this node has not yet received the names, groups or cache entries of every peer: try again, or wait longer")

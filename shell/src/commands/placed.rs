@@ -18,7 +18,7 @@ use crate::words::Words;
 const MOVES_SHOWN: usize = 8;
 
 /// How long a command waits for the cluster's nodes, so that a silent node does not block the operator.
-const CLUSTER_WAIT: Duration = Duration::from_secs(3);
+pub(super) const CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) async fn placed(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let wanted = words.take()?;

@@ -6,9 +6,9 @@ use std::task::Poll;
 
 use starlings_runtime::Node;
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::RetryPolicy;
 use tokio::time::sleep;
 
-use crate::retries::retry_pause;
 use crate::store::{
     Answer, DatabaseError, StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
 };
@@ -81,7 +81,7 @@ pub(super) fn update<'a>(
                     return Ok(());
                 }
             }
-            sleep(retry_pause(conflicts)).await;
+            sleep(RetryPolicy::TRANSIENT.pause(conflicts)).await;
         }
         Err(DatabaseError::Unavailable(format!(
             "other nodes keep changing a state of {:?}",

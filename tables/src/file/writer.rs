@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::Problem;
+use starlings_runtime::service::{Problem, STORAGE_ERROR_PAUSE};
 use starlings_runtime::{
     ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, TaskDone, Timeout, actor, spec,
 };
@@ -16,9 +16,6 @@ use crate::service::Tables;
 
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
-
-/// Time between two tries of a save, and between two looks for space on a full disk.
-const RETRY: Duration = Duration::from_secs(1);
 
 /// Time between two steps of a deletion. 10 ms: several saves fit in between on a fast disk.
 const STEP_INTERVAL: Duration = Duration::from_millis(10);
@@ -157,7 +154,7 @@ impl Writer {
             (None, None) => {}
         }
         cx.node().state_waiters().wake();
-        self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));
+        self.retry = failure.is_some().then(|| cx.timeout(STORAGE_ERROR_PAUSE, Due));
         if failure.is_none() {
             *self.file.due.lock() = None;
             self.tables.driver().apply(State::saved);
@@ -179,7 +176,7 @@ impl Writer {
             starlings_runtime::report_error!(cx.node(), Problem::error("TablesDiskFull", &path.to_string(), &""),
                 is_logged: was_full != Some(true),
                 "the disk of the tables file is full, so writes that add data are refused: remove rows or enlarge the volume", %node, %path);
-            self.retry.get_or_insert_with(|| cx.timeout(RETRY, Due));
+            self.retry.get_or_insert_with(|| cx.timeout(STORAGE_ERROR_PAUSE, Due));
         } else if was_full == Some(true) {
             tracing::info!(%node, %path, "the disk of the tables file has space again");
         }

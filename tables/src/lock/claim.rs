@@ -3,22 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::encode_kept;
+use starlings_runtime::service::{FAR_FUTURE, encode_kept, outlasts};
 use starlings_runtime::{AnyPid, BoxFuture};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{FAR, Lock};
+use super::Lock;
 use crate::catalog::{LOCKS, NAMES};
 use crate::database::look_for_stores;
 use crate::error::{TableError, counted};
 use crate::fetch::Wanted;
 use crate::proto::row::Row;
-use crate::proto::{View, WAIT_MAX};
+use crate::proto::{SESSION_TIME, View, WAIT_MAX};
 use crate::service::Tables;
 use crate::transaction::{Finished, Strategy, WRITES_MAX, check_sizes};
 
 /// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.
 const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
+const _: () = assert!(outlasts(LOCK_WAIT_DEFAULT, SESSION_TIME));
 
 /// A request for a lock. Set its options, then await it.
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl Locking {
     /// With zero, one full attempt is made, which can take as long as a transaction. That attempt first waits for keys
     /// that this node is still releasing. Any other timeout is strict, so the request fails if a commit takes longer.
     pub fn timeout(mut self, wait: Duration) -> Self {
-        self.wait = wait.min(FAR);
+        self.wait = wait.min(FAR_FUTURE);
         self
     }
 

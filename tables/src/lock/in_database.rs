@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::AnyPid;
-use starlings_runtime::service::encode_kept;
+use starlings_runtime::service::{RetryPolicy, encode_kept};
 use tokio::time::timeout;
 
 use super::{Hold, Holder, Lock, Locking};
@@ -11,7 +11,6 @@ use crate::catalog::{LOCKS, NAMES};
 use crate::database::{Database, Purpose};
 use crate::error::{TableError, counted};
 use crate::proto::WAIT_MAX;
-use crate::retries::retry_pause;
 use crate::service::Tables;
 use crate::store::{Acquired, Claim, ClaimId, DatabaseError, HeldKey, LockSpace};
 use crate::transaction::TRANSACTION_BYTES_MAX;
@@ -35,7 +34,8 @@ impl Locking {
     /// The error of a claim that has waited behind others of this node for all of its time.
     async fn why_no_turn(&self, database: &Database) -> TableError {
         let key = self.keys.first().map_or("", String::as_str);
-        let holder = timeout(retry_pause(u32::MAX), database.store.holder(self.space(), key)).await;
+        let holder =
+            timeout(RetryPolicy::TRANSIENT.max, database.store.holder(self.space(), key)).await;
         match holder {
             Ok(Ok(Some(held))) => self.busy_with(held),
             Ok(Ok(None)) => {
@@ -62,7 +62,7 @@ impl Locking {
                     }
                     outcome => return outcome,
                 }
-                let _ = timeout(retry_pause(attempts), released).await;
+                let _ = timeout(RetryPolicy::TRANSIENT.pause(attempts), released).await;
                 // Its turn must not keep others from a key that is free.
                 if let Some(TableError::Busy { key: other, .. }) = obstacle.as_ref()
                     && *other != key

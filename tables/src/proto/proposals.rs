@@ -9,7 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::outlasts;
 
+use super::WAIT_MAX;
 use super::reservations::Reservations;
 use super::wire::{Op, Sessions};
 
@@ -19,6 +21,7 @@ const QUEUED_BYTES_MAX: usize = 64 << 20;
 
 /// How long one write waits for reservations, which is well below the time after which its node gives it up.
 const PARKED_MAX: Duration = Duration::from_secs(2);
+const _: () = assert!(outlasts(WAIT_MAX, PARKED_MAX));
 
 /// Operations with the same key have the effect of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -28,6 +28,7 @@ use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerCo
 use quinn::{ConnectionError, Endpoint, Incoming, RecvStream, SendStream};
 use rustls::pki_types::{CertificateDer, ServerName};
 use starlings_runtime::BoxFuture;
+use starlings_runtime::service::outlasts;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
@@ -57,6 +58,7 @@ pub const QUIC_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a quiet connection sends a ping, so that only a lost one becomes idle. A third of the idle
 /// timeout, so that one ping may be lost.
 const QUIC_PING_INTERVAL: Duration = Duration::from_secs(10);
+const _: () = assert!(outlasts(QUIC_IDLE_TIMEOUT, QUIC_PING_INTERVAL));
 
 /// The number of unacknowledged bytes at which a connection's writer waits. This many are in flight at 100 Mbit/s with
 /// a round trip of 160 ms.

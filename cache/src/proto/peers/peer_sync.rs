@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::RetryPolicy;
 
 use super::{Peer, Peers};
 use crate::proto::context::CausalContext;
@@ -58,7 +58,7 @@ impl PeerSync {
     pub(super) fn asks_again(&mut self, now: Duration) -> bool {
         let asks = !(self.knows_past && self.goal.is_some()) && self.ask_at <= now;
         if asks {
-            self.ask_at = now + RETRY_MIN;
+            self.ask_at = now + RetryPolicy::BACKGROUND.first;
         }
         asks
     }
@@ -103,7 +103,7 @@ impl Peers {
         let Peer { sync, seen, has_left, .. } = self.by_node.get_mut(from)?;
         *has_left |= more.is_leaving;
         if is_new {
-            sync.ask_at = now + RETRY_MIN;
+            sync.ask_at = now + RetryPolicy::BACKGROUND.first;
         }
         sync.has_met = match more.met {
             Met::Unsaid => None,

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use starlings_replication::proto::batch;
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::wire::{Known, Message};
-use super::{ADDRESS_BYTES_MAX, ASK_MAX, ASK_MIN, Input, KNOWN_MAX, MEET_MAX, Output, State, know};
+use super::{ADDRESS_BYTES_MAX, Input, KNOWN_MAX, MEET_MAX, Output, State, know};
 
 mod world;
 
@@ -149,18 +150,21 @@ fn who_cannot_be_dialled_is_told_of_who_comes_later() {
 #[test]
 fn peers_are_asked_in_turn_and_ever_more_rarely_until_one_comes_or_goes() {
     let mut state = met(&[(1, true), (2, true)]);
-    let mut now = ASK_MIN;
-    let mut pause = ASK_MIN;
+    let mut now = RetryPolicy::ANTI_ENTROPY.first;
+    let mut pause = RetryPolicy::ANTI_ENTROPY.first;
     for index in [1, 2, 1, 2, 1, 2, 1, 2] {
         assert_eq!(state.deadline(), Some(now));
         assert_eq!(run_at(now - Duration::from_millis(1), &mut state, Input::Elapsed), []);
         assert_eq!(run_at(now, &mut state, Input::Elapsed), [meet(index, true)]);
-        pause = ASK_MAX.min(2 * pause);
+        pause = RetryPolicy::ANTI_ENTROPY.max.min(2 * pause);
         now += pause;
     }
-    assert_eq!(pause, ASK_MAX);
-    run_at(now - ASK_MAX, &mut state, Input::Down(instance(2, 1)));
-    assert_eq!(state.deadline(), Some(now - ASK_MAX + ASK_MIN));
+    assert_eq!(pause, RetryPolicy::ANTI_ENTROPY.max);
+    run_at(now - RetryPolicy::ANTI_ENTROPY.max, &mut state, Input::Down(instance(2, 1)));
+    assert_eq!(
+        state.deadline(),
+        Some(now - RetryPolicy::ANTI_ENTROPY.max + RetryPolicy::ANTI_ENTROPY.first)
+    );
     run(&mut state, Input::Down(instance(1, 1)));
     assert_eq!(state.deadline(), None, "there is nobody to ask");
 }
@@ -266,7 +270,10 @@ fn a_peer_is_asked_out_of_turn_until_its_list_has_arrived() {
     assert!(!state.awaits_list_of(&peer), "the peer is not known to run the service yet");
     run(&mut state, Input::Lists { peer: peer.clone(), is_running: true });
     assert!(state.awaits_list_of(&peer));
-    assert_eq!(run_at(ASK_MAX, &mut state, Input::Elapsed), [meet(1, true), meet(2, true)]);
+    assert_eq!(
+        run_at(RetryPolicy::ANTI_ENTROPY.max, &mut state, Input::Elapsed),
+        [meet(1, true), meet(2, true)]
+    );
     run(&mut state, Input::Received { from: peer.clone(), message: Message::Listed });
     run(&mut state, Input::Lists { peer: peer.clone(), is_running: true });
     assert!(!state.awaits_list_of(&peer));

@@ -16,7 +16,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 
 use super::id::JobId;
 use super::postponement::{Cause, Postponement};
@@ -280,7 +280,7 @@ impl Status {
         let Circumstances { now, failures_max, recurrence, random } = circumstances;
         let failures = self.failures.saturating_add(1);
         // Up to a quarter is added, so that jobs which fail together do not all return together.
-        let delay = micros(backoff_delay(BACKOFF_MIN, self.failures, BACKOFF_MAX));
+        let delay = micros(RetryPolicy::new(BACKOFF_MIN, BACKOFF_MAX).pause(self.failures));
         let delay = delay + random % (delay / 4);
         if let Recurrence::Next(next) = recurrence {
             // If `due` went back with the clock, an occurrence could come twice.

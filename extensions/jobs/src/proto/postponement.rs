@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 
 use super::wire::Outcome;
 
@@ -130,11 +130,8 @@ impl<'a> Postponement<'a> {
 
     pub(crate) fn delay(self) -> Duration {
         let (min, max) = self.cause().delays_secs();
-        backoff_delay(
-            Duration::from_secs(min),
-            self.count.saturating_sub(1),
-            Duration::from_secs(max),
-        )
+        let policy = RetryPolicy::new(Duration::from_secs(min), Duration::from_secs(max));
+        policy.pause(self.count.saturating_sub(1))
     }
 }
 

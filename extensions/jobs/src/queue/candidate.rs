@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::Problem;
+use starlings_runtime::service::{Problem, SHUTDOWN_DEFAULT};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
 };
@@ -44,7 +44,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. Their workers
 /// may be shutting down too, so it exceeds their default shutdown time. Longer jobs hold the drain, which comes before this wait.
-pub(super) const RETIREMENT_TIME: Duration = Duration::from_secs(6);
+pub(super) const RETIREMENT_TIME: Duration =
+    SHUTDOWN_DEFAULT.saturating_add(Duration::from_secs(1));
 
 /// How long a start waits to learn whether reminders were left in the tables. After that, the election checks it.
 const MOVE_CHECK_MAX: Duration = Duration::from_secs(3);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{Phase, backoff_delay};
+use starlings_runtime::service::{Phase, RetryPolicy};
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,
@@ -29,11 +29,6 @@ use crate::proto::wire::{
 
 /// How long a worker that has interrupted its jobs tries to report them.
 pub(crate) const REPORT_TIME: Duration = Duration::from_secs(3);
-
-/// The delay before the next attempt to attach. It doubles up to the maximum, which is longer across a gateway.
-const ATTACH_PAUSE_MIN: Duration = Duration::from_millis(5);
-const ATTACH_PAUSE_MAX: Duration = Duration::from_millis(250);
-const GATEWAY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a worker is without a dispatcher before it warns.
 const WARNING_DELAY: Duration = Duration::from_secs(15);
@@ -385,8 +380,9 @@ impl WorkerActor {
             let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
             tracing::warn!(%node, %source, why = %Escaped(why), "a worker cannot attach to its queue or pool, and keeps trying");
         }
-        let pause_max = if self.gateway.is_some() { GATEWAY_PAUSE_MAX } else { ATTACH_PAUSE_MAX };
-        cx.send_after(backoff_delay(ATTACH_PAUSE_MIN, *failures, pause_max), Timer::Attach);
+        let policy =
+            if self.gateway.is_some() { RetryPolicy::REGISTER } else { RetryPolicy::CONNECT };
+        cx.send_after(policy.pause(*failures), Timer::Attach);
         *failures = failures.saturating_add(1);
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::CapturedTrace;
+use starlings_runtime::service::{CapturedTrace, outlasts};
 use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -19,7 +19,7 @@ use crate::draining::hold_drain;
 use crate::endpoint::Source;
 use crate::job::{Job, Shared, Threads};
 use crate::problems;
-use crate::proto::roster::{MESSAGE_BYTES, SLOTS_MAX};
+use crate::proto::roster::{LEASE, MESSAGE_BYTES, SLOTS_MAX};
 use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
 use crate::proto::wish::Wish;
 
@@ -29,6 +29,7 @@ pub(crate) const REPORTED_MAX: usize = 1024;
 /// How long a prefetched attempt may wait for a slot. The dispatcher counts this time towards the attempt's timeout, so it must
 /// be much shorter than the lease by which the dispatcher extends that timeout.
 const PREFETCH_TIME: Duration = Duration::from_secs(1);
+const _: () = assert!(outlasts(LEASE, PREFETCH_TIME));
 
 /// A worker prefetches only as many attempts as it expects to start within this time, so that it rarely has to give one back.
 const PREFETCH_HORIZON: Duration = Duration::from_millis(250);

@@ -10,13 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use starlings_tables::store::DatabaseError;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
 use crate::connection::Connection;
 use crate::settings::Settings;
 
@@ -106,7 +105,7 @@ impl Connections {
     ) {
         let earlier_count = failure.as_ref().map_or(0, |it| it.earlier_count.saturating_add(1));
         if let Some(FailedLogin { began, .. }) = *failure {
-            let pause = backoff_delay(RETRY_PAUSE_MIN, earlier_count, RETRY_PAUSE_MAX);
+            let pause = RetryPolicy::TRANSIENT.pause(earlier_count);
             sleep_until(began + pause).await;
         }
         let began = Instant::now();

@@ -5,11 +5,10 @@
 //! During a partition a shard has two hosts, so the records are also fetched again whenever a node connects.
 
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{KeptChange, KeptRecords};
+use starlings_runtime::service::{KeptChange, KeptRecords, STORAGE_ERROR_PAUSE};
 use starlings_runtime::{AnyPid, Cx, Node};
 use tokio::time::sleep;
 
-use super::RETRY_PAUSE;
 use crate::host::{Host, Stage};
 use crate::proto::Shard;
 
@@ -98,7 +97,7 @@ impl Host {
         cx.task(async move {
             let records = fetching.await;
             if records.is_none() {
-                sleep(RETRY_PAUSE).await;
+                sleep(STORAGE_ERROR_PAUSE).await;
             }
             node.notify(&host, RecordsFetched(records));
         });

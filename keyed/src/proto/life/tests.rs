@@ -465,7 +465,7 @@ fn casts_become_dead_letters_after_thirty_failed_starts() {
             model.step(step);
         }
     }
-    assert_eq!((model.gone.len(), model.now), (1, FAILURES_MAX * PAUSE));
+    assert_eq!((model.gone.len(), model.now), (1, FAILURES_MAX * START_PAUSE));
     assert!(model.key.is_vacant());
 }
 

@@ -29,7 +29,7 @@ use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{CAST_WAIT_MAX, Encoded, backoff_delay};
+use starlings_runtime::service::{CAST_WAIT_MAX, Encoded, RetryPolicy};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::publishers::Publishers;
@@ -54,10 +54,10 @@ const BATCH_BYTES: usize = 2 << 20;
 /// The overhead in bytes that is counted for each value.
 const VALUE_BYTES: usize = 128;
 
-/// The initial delays before resending a batch that is unacknowledged, or that was refused. Each attempt doubles the
-/// delay, up to [`RETRY_MAX`].
-const RETRY_MIN: Duration = Duration::from_secs(1);
+/// The first delay before resending a batch that was refused.
 const REFUSED_MIN: Duration = Duration::from_millis(20);
+
+/// The longest delay before resending a batch. It is shorter than usual, because a node that shuts down waits for the batch.
 const RETRY_MAX: Duration = Duration::from_secs(8);
 
 /// How long a node delays acknowledging values that it must forward. The owner has to learn that the values are here
@@ -307,7 +307,7 @@ impl Handoffs {
         let due: Vec<_> = due.cloned().collect();
         let send = |peer: NodeInstance| {
             let mut batch = self.in_flight.remove(&peer).unwrap_or_else(|| self.next_batch(&peer));
-            batch.retry_at = now + backoff(RETRY_MIN, batch.tries);
+            batch.retry_at = now + backoff(RetryPolicy::BACKGROUND.first, batch.tries);
             batch.tries += 1;
             let bytes = Batch::of(VALUES, Need::Required, &batch.values);
             self.in_flight.insert(peer.clone(), batch);
@@ -433,7 +433,7 @@ impl Handoffs {
 }
 
 fn backoff(initial: Duration, tries: u32) -> Duration {
-    backoff_delay(initial, tries, RETRY_MAX)
+    RetryPolicy::new(initial, RETRY_MAX).pause(tries)
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::{CHANGES, Feed, REMOVED_MAX};
 use crate::proto::batch;
-use crate::proto::readers::{BATCH_BYTES, Have, REFUSED_MIN, RETRY_MIN, WINDOW_BYTES};
+use crate::proto::readers::{BATCH_BYTES, Have, REFUSED_MIN, WINDOW_BYTES};
 use crate::proto::reading::{ACK_WAIT, Reading};
 
 const NOW: Duration = Duration::ZERO;
@@ -118,7 +119,7 @@ fn what_waits_for_an_acknowledgement_is_bounded() {
         sent += sends[0].1.len();
     }
     assert!((WINDOW_BYTES..WINDOW_BYTES + 2 * BATCH_BYTES).contains(&sent), "{sent}");
-    assert_eq!(feed.deadline(), Some(RETRY_MIN));
+    assert_eq!(feed.deadline(), Some(RetryPolicy::BACKGROUND.first));
 }
 
 #[test]
@@ -155,7 +156,10 @@ fn the_wait_after_a_refusal_is_short_again_when_the_reader_continues() {
         waits.push(refused_for(&mut feed, now));
         now += *waits.last().unwrap();
     }
-    assert_eq!((waits[0], waits[1], waits[11]), (REFUSED_MIN, REFUSED_MIN * 2, RETRY_MIN));
+    assert_eq!(
+        (waits[0], waits[1], waits[11]),
+        (REFUSED_MIN, REFUSED_MIN * 2, RetryPolicy::BACKGROUND.first)
+    );
     settle(&mut feed, &mut copy, now);
     now += ACK_WAIT;
     settle(&mut feed, &mut copy, now);
@@ -188,8 +192,8 @@ fn a_lost_last_batch_is_sent_again() {
     settle(&mut feed, &mut copy, NOW);
     feed.put(2, Some(1));
     drop(feed.sends(NOW));
-    assert_eq!(feed.deadline(), Some(RETRY_MIN));
-    settle(&mut feed, &mut copy, RETRY_MIN);
+    assert_eq!(feed.deadline(), Some(RetryPolicy::BACKGROUND.first));
+    settle(&mut feed, &mut copy, RetryPolicy::BACKGROUND.first);
 }
 
 #[test]

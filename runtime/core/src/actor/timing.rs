@@ -14,13 +14,13 @@ use tokio::time::Instant;
 
 use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
-use crate::life::draining::RECHECK_INTERVAL;
 use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::ordered::SmallMap;
 use crate::panics::discard;
+use crate::proto::retry::RECHECK_INTERVAL;
 
 /// The shortest period of a periodic timer. A shorter period is rounded up to this value.
 pub const INTERVAL_MIN: Duration = Duration::from_millis(1);

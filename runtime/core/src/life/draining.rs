@@ -12,25 +12,19 @@
 //! the mark ends that wait, and the continuations finish behind a shut mailbox.
 
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
 
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
 use crate::life::watch::{Marker, Watch};
 use crate::message::stream::flow::{Flow, OwedStream};
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
 
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
-
-/// The interval at which a drain polls mailboxes. Waking the drain instead would add work to the handling of every message.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// How often a drain looks again at work whose end nothing reports, such as a stream that may have become idle.
-pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
 #[derive(Debug, Clone)]

@@ -7,10 +7,10 @@ use tokio::time::Instant;
 
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
-use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::life::watch::{Incoming, Watch};
 use crate::node::Node;
 use crate::ordered::OrdSet;
+use crate::proto::retry::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::proto::stop::Outcome;
 use crate::proto::supervision::Shutdown;
 use crate::remote::sender::current_actor;

@@ -15,11 +15,12 @@ use crate::actor::tasks::StreamMarker;
 use crate::actor::timing::TimerFired;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
-use crate::life::draining::{CheckDrained, DrainMarker, RECHECK_INTERVAL};
+use crate::life::draining::{CheckDrained, DrainMarker};
 use crate::life::quiet::{Members, Scope};
 use crate::node::Node;
 use crate::node::requests::NODE_TASK;
 use crate::ordered::OrdMap;
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::stop::{Finding, MarkerId, Marks, Origin, Outcome, TimerHold};
 use crate::remote::sender::current_actor;
 

@@ -5,17 +5,13 @@
 //! block.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::actor::info::NodeEvent;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::proto::timeouts::SHARED_WAIT_MAX;
 use crate::reason::ExitReason;
-
-/// The longest time that [`Node::connect`] waits for the state that the other node's services share. 5 s is enough for
-/// a few million names. If those services do not answer, the connection still succeeds.
-const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A lifecycle listener: a service that tracks state about actors and nodes. It is unrelated to a Raft follower.
 pub trait Follower: Send + Sync {

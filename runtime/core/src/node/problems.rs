@@ -13,7 +13,6 @@ mod open_call;
 mod tests;
 
 use std::fmt;
-use std::time::Duration;
 
 pub(crate) use losses::Loss;
 pub use open_call::OpenCall;
@@ -25,6 +24,7 @@ use crate::node::Node;
 use crate::node::journal::{Details, Topic, format_truncated};
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
+use crate::proto::retry::WARNING_PAUSE;
 
 /// The number of subjects that are counted separately for one kind. Beyond it, a subject that has been quiet for a
 /// while, or else the new one, is added to [`OTHER_SUBJECTS`].
@@ -32,9 +32,6 @@ const SUBJECTS_MAX: usize = 64;
 
 /// The subject under which evicted subjects are counted.
 const OTHER_SUBJECTS: &str = "other";
-
-/// The shortest time between two events for one kind and subject, so that a burst cannot evict all other events.
-const EVENT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One or more occurrences of a problem, to be passed to `Node::report_problem`.
 #[must_use]
@@ -225,7 +222,7 @@ impl Problems {
         summary.serial = problem.actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
         summary.why = format_truncated(std::mem::take(&mut summary.why), problem.why);
         lasting.clone_from(&problem.lasting);
-        if last_event.is_some_and(|(at, _)| now < at + EVENT_INTERVAL) {
+        if last_event.is_some_and(|(at, _)| now < at + WARNING_PAUSE) {
             return None;
         }
         let before = last_event.replace((now, summary.count));
@@ -277,7 +274,7 @@ fn subject_of<'a>(
 fn evict_quiet(subjects: &mut Vec<Subject>, now: Instant) -> bool {
     let is_other = |subject: &Subject| subject.summary.about == OTHER_SUBJECTS;
     let is_quiet = |subject: &Subject| {
-        subject.summary.last_at + EVENT_INTERVAL <= now
+        subject.summary.last_at + WARNING_PAUSE <= now
             && subject.lasting.is_none()
             && !is_other(subject)
     };

@@ -14,14 +14,12 @@ use crate::life::quiet::{Members, busy_types};
 use crate::ordered::OrdMap;
 use crate::proto::stop::Input;
 use crate::proto::supervision;
+use crate::proto::supervision::KILL_TIME;
 use crate::reason::ExitReason;
 use crate::supervisor::is_supervisor;
 
 /// How long actors without a supervisor may take to stop, when the node shuts down or their parent exits.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
-
-/// How long to wait for killed actors to exit. An actor that never awaits cannot be killed.
-const KILL_GRACE: Duration = Duration::from_secs(1);
 
 /// Shutting down.
 impl Node {
@@ -131,7 +129,7 @@ impl Node {
         for cell in &left {
             cell.core().kill(ExitReason::Killed);
         }
-        let _ = self.timeout(KILL_GRACE, ended).await;
+        let _ = self.timeout(KILL_TIME, ended).await;
     }
 
     async fn shut_down_gracefully(&self, drain_time: Duration) {

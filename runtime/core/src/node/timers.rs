@@ -34,12 +34,10 @@ use crate::node::Node;
 use crate::node::per_thread::NodeHandle;
 use crate::panics::{discard, wake};
 use crate::platform::Platform;
+use crate::proto::timeouts::FAR_FUTURE;
 
 /// The number of timers that fire before the timer task yields.
 const FIRED_PER_YIELD: usize = 1024;
-
-/// About thirty years. It replaces a duration that would overflow the clock.
-const FAR_FUTURE: Duration = Duration::from_secs(1_000_000_000);
 
 /// Returns `from + after`, or `from` plus [`FAR_FUTURE`] if that would overflow.
 pub(crate) fn saturating_add(from: Instant, after: Duration) -> Instant {

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
@@ -11,12 +10,10 @@ use tokio::time::Instant;
 use crate::escaped::Escaped;
 use crate::node::Node;
 use crate::node::problems::Loss;
+use crate::proto::retry::WARNING_PAUSE;
 
 /// How many dead letters a subscriber may fall behind before it misses some.
 const UNREAD_MAX: usize = 4096;
-
-/// The shortest time between two warnings.
-const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
 /// A cast to a key or cluster name that was accepted, but could not be delivered: see [`Node::dead_letters`].
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -20,12 +20,9 @@ use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Uns
 use crate::escaped::Escaped;
 use crate::node::problems::Problem;
 use crate::node::requests::NODE_TASK;
+use crate::proto::retry::START_PAUSE;
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
-
-/// How long to pause after a host has refused to start an instance. It equals the time for which a host keeps refusing
-/// after a failed start.
-const START_PAUSE: Duration = Duration::from_secs(1);
 
 const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they stay queued while it starts or its \
                          supervisor retries, and the log shows why its starts fail";

@@ -13,7 +13,7 @@ use super::error::RefError;
 use super::relay::{HostRequest, RelayedCall};
 use super::supervised_groups::GroupId;
 use crate::pid::AnyPid;
-use crate::proto::backoff::backoff_delay;
+use crate::proto::retry::RetryPolicy;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
@@ -212,13 +212,10 @@ pub struct Retry {
     refused_by: Option<AnyPid>,
 }
 
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
-
 impl Retry {
     /// Waits until `changed` completes or the next pause has elapsed.
     pub async fn wait(&mut self, changed: impl Future<Output = ()>) {
-        self.pause = backoff_delay(self.pause, 1, PAUSE_MAX).max(PAUSE_MIN);
+        self.pause = RetryPolicy::TRANSIENT.pause_after(self.pause);
         let _ = timeout(self.pause, changed).await;
     }
 

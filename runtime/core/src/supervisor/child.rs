@@ -23,13 +23,11 @@ use crate::node::Node;
 use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
+use crate::proto::timeouts::SHUTDOWN_DEFAULT;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::local::{ChildInstance, ChildReporter};
 use crate::routing::reference::{Ref, Referable};
-
-/// How long a child may take to stop by default. Source: OTP.
-const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
 /// The parameters of one start of a child.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::RetryPolicy;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::wire::{LineId, Message, encode};
@@ -23,10 +23,6 @@ pub(super) const MARKS: RowTable = RowTable(4);
 
 /// The bytes with which a store ends the key of a message.
 pub(super) const POSITION_BYTES: usize = 12;
-
-/// The first and the longest pause after a message has failed.
-pub(super) const RETRY_FIRST: Duration = Duration::from_millis(100);
-pub(super) const RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// The number of a message that has a line of its own.
 pub(super) const ALONE: u64 = u64::MAX;
@@ -134,13 +130,13 @@ impl MessageRow {
     /// A retry that is further away than the longest pause was set by another clock, and is due too.
     pub(super) fn is_due(&self, now: u64) -> bool {
         let wait = self.failure.as_ref().map_or(0, |failure| failure.retry_at.saturating_sub(now));
-        wait == 0 || wait > millis(RETRY_MAX)
+        wait == 0 || wait > millis(RetryPolicy::REDELIVER.max)
     }
 
     /// Returns the pause before the next attempt.
     pub(super) fn on_failed(&mut self, error: &str, now: u64) -> Duration {
         let attempts = self.failure.as_ref().map_or(0, |failure| failure.attempts);
-        let pause = backoff_delay(RETRY_FIRST, attempts, RETRY_MAX);
+        let pause = RetryPolicy::REDELIVER.pause(attempts);
         let error = error.get(..error.floor_char_boundary(ERROR_BYTES_MAX)).unwrap_or_default();
 
         self.failure = Some(Failure {

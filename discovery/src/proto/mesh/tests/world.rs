@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use starlings_runtime::service::RetryPolicy;
 use starlings_runtime::{DownReason, NodeInstance};
 use starlings_transport::proto::book::Book;
 
 use super::instance;
 use crate::proto::mesh::wire::Message;
-use crate::proto::mesh::{ASK_MAX, Input, Output, State};
+use crate::proto::mesh::{Input, Output, State};
 
 /// An event that one node receives from another. Events arrive in order.
 #[derive(Debug)]
@@ -341,7 +342,7 @@ impl World {
     pub(super) fn settle(&mut self) {
         self.is_lossy = false;
         for _ in 0..2 * self.nodes.len() {
-            self.now += ASK_MAX;
+            self.now += RetryPolicy::ANTI_ENTROPY.max;
             self.notice();
             for at in 0..self.nodes.len() {
                 self.dial(at);

@@ -3,13 +3,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Encoded, encode_kept};
+use starlings_runtime::service::{Encoded, RetryPolicy, encode_kept};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::super::{Fact, LEFT_BY, MISSED_BY, News, SIGHTED_BY, State};
 use super::{
-    ACK_WAIT, BATCH_BYTES, Handoffs, RETRY_MIN, SENDERS_MAX, VALUE_BYTES, Value, Values,
-    WAITING_BYTES_MAX,
+    ACK_WAIT, BATCH_BYTES, Handoffs, SENDERS_MAX, VALUE_BYTES, Value, Values, WAITING_BYTES_MAX,
 };
 use crate::key::Key;
 
@@ -92,10 +91,13 @@ fn a_batch_is_sent_again_until_that_very_one_is_acknowledged() {
         batch::read(&sends[0].1).unwrap()[0].read::<Values>().unwrap().0.number
     };
     let first = handoffs.sends(NOW);
-    assert_eq!((handoffs.sends(NOW).len(), handoffs.deadline()), (0, Some(RETRY_MIN)));
-    assert!(handoffs.sends(RETRY_MIN) == first);
+    assert_eq!(
+        (handoffs.sends(NOW).len(), handoffs.deadline()),
+        (0, Some(RetryPolicy::BACKGROUND.first))
+    );
+    assert!(handoffs.sends(RetryPolicy::BACKGROUND.first) == first);
     handoffs.on_ack(&instance(1), number(&first));
-    let second = handoffs.sends(RETRY_MIN);
+    let second = handoffs.sends(RetryPolicy::BACKGROUND.first);
     handoffs.on_ack(&instance(1), number(&first));
     assert!(handoffs.has(&Key::of("n")));
     handoffs.on_ack(&instance(1), number(&second));
@@ -107,10 +109,10 @@ fn a_batch_is_sent_again_soon_after_a_refusal_and_in_a_new_session() {
     let mut handoffs = sender(vec![value("v")]);
     let first = handoffs.sends(NOW);
     handoffs.on_refused(NOW, &instance(1));
-    assert_eq!(handoffs.sends(RETRY_MIN / 10), first);
+    assert_eq!(handoffs.sends(RetryPolicy::BACKGROUND.first / 10), first);
     handoffs.on_down(&instance(1));
     handoffs.on_up(&instance(1));
-    assert_eq!(handoffs.sends(RETRY_MIN / 10), first);
+    assert_eq!(handoffs.sends(RetryPolicy::BACKGROUND.first / 10), first);
 }
 
 #[test]

@@ -9,9 +9,9 @@ fn a_burst_is_counted_in_full_but_writes_one_event_in_each_interval() {
     let problems = Problems::default();
     let start = Instant::now();
     assert_eq!(problems.add(&timeout("cart").times(5000), start), Some(5000));
-    assert_eq!(problems.add(&timeout("cart"), start + EVENT_INTERVAL / 2), None);
-    assert_eq!(problems.add(&timeout("till"), start + EVENT_INTERVAL / 2), Some(1));
-    assert_eq!(problems.add(&timeout("cart"), start + EVENT_INTERVAL), Some(2));
+    assert_eq!(problems.add(&timeout("cart"), start + WARNING_PAUSE / 2), None);
+    assert_eq!(problems.add(&timeout("till"), start + WARNING_PAUSE / 2), Some(1));
+    assert_eq!(problems.add(&timeout("cart"), start + WARNING_PAUSE), Some(2));
 }
 
 #[test]

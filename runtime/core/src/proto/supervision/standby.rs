@@ -13,18 +13,13 @@ use super::children::{Child, ChildKey, ChildStatus};
 use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
+use crate::proto::retry::RetryPolicy;
 use crate::reason::ExitReason;
 
-/// The delay before a standby's first start attempt. It limits the rate of restarts of a child that loses its name
-/// repeatedly.
-const STANDBY_DELAY_MIN: Duration = Duration::from_secs(1);
-
-/// The longest delay between a standby's start attempts, which bounds the failover time if the owner's exit goes
-/// unnoticed. At this interval, the cost of failed attempts is negligible.
-const STANDBY_DELAY_MAX: Duration = Duration::from_secs(30);
-
+/// The delays between a standby's start attempts. The first limits the rate of restarts of a child that loses its name
+/// repeatedly, and the longest bounds the failover time if the owner's exit goes unnoticed.
 pub(super) fn backoff() -> Backoff {
-    Backoff::new(STANDBY_DELAY_MIN, STANDBY_DELAY_MAX)
+    RetryPolicy::BACKGROUND.backoff()
 }
 
 impl State {

@@ -11,8 +11,8 @@ use super::rules::Shutdown;
 use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
-/// How long to wait for a killed child to exit. A child that never awaits cannot be killed, and must not keep its
-/// supervisor from stopping the other children.
+/// How long to wait for a killed actor to exit. An actor that never awaits cannot be killed, and must not keep its
+/// supervisor or its node from stopping the others.
 pub(crate) const KILL_TIME: Duration = Duration::from_secs(1);
 
 /// The most overdue children that one `Elapsed` handles. While more remain, the deadline stays in the past. The limit

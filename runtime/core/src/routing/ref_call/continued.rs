@@ -15,9 +15,9 @@ use crate::actor::context::Continuation;
 use crate::error::CallError;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
-use crate::life::draining::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::proto::retry::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::remote::carrier::BoxFuture;
 use crate::routing::error::RefError;
 

@@ -10,16 +10,29 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{AskGate, Problem, backoff_delay};
+use starlings_runtime::service::{AskGate, Pauses, Problem, RetryPolicy};
 use starlings_runtime::{REF_TIMEOUT_DEFAULT, RefError, report_error};
 use tokio::time::{Instant, timeout};
 
 use crate::saved::durable::ledger::{Address, Line};
 use crate::saved::durable::marks::FLOOR_MIN;
-use crate::saved::durable::stored::{RETRY_FIRST, RETRY_MAX};
 use crate::saved::durable::wire::{LineId, Request, Response};
 use crate::saved::instance::{Instance, State};
 use crate::store::DurableFormat;
+
+/// The failed deliveries of a line since the last one that succeeded.
+struct Failures {
+    pauses: Pauses,
+    since: Option<Instant>,
+    /// How far the line's stamp is raised above the receiver's floor if it is stale.
+    margin_ms: u64,
+}
+
+impl Failures {
+    fn none() -> Self {
+        Self { pauses: RetryPolicy::REDELIVER.pauses(), since: None, margin_ms: 1 }
+    }
+}
 
 impl State {
     fn line(&self, id: LineId) -> Option<&Line> {
@@ -35,13 +48,13 @@ impl Instance {
     }
 
     async fn drive_line(self: Arc<Self>, id: LineId) {
-        let (mut failures, mut failing_since, mut margin) = (0, None, 1);
+        let mut failures = Failures::none();
         while let Some((to, request)) = self.next_request(id).await {
             let sent_at = Instant::now();
             let (error, is_refusal) = match self.ask(&to, &request).await {
                 Ok(Response::Applied { through }) => {
                     self.change_ledger(|ledger| ledger.on_applied(id, through));
-                    (failures, failing_since, margin) = (0, None, 1);
+                    failures = Failures::none();
                     continue;
                 }
                 Ok(Response::Done) => {
@@ -56,10 +69,10 @@ impl Instance {
                 ),
                 Ok(Response::Stale { floor }) => {
                     // The margin grows to about a minute, so that a sender with a slow clock overtakes a floor that keeps rising.
-                    let stamp = floor.max(self.wall_clock_ms()).saturating_add(margin);
+                    let stamp = floor.max(self.wall_clock_ms()).saturating_add(failures.margin_ms);
                     self.change_ledger(|ledger| ledger.raise_stamp(id, stamp));
                     self.commit_ledger();
-                    margin = (2 * margin).min(1 << 16);
+                    failures.margin_ms = (2 * failures.margin_ms).min(1 << 16);
                     continue;
                 }
                 Ok(Response::Refused(why)) => (why, true),
@@ -86,21 +99,18 @@ impl Instance {
             }
 
             // A receiver that is only moving to another node is not reported.
-            let is_reported =
-                failing_since.get_or_insert(sent_at).elapsed() >= REF_TIMEOUT_DEFAULT || is_refusal;
+            let is_reported = failures.since.get_or_insert(sent_at).elapsed()
+                >= REF_TIMEOUT_DEFAULT
+                || is_refusal;
             if is_reported {
                 self.report_failure(id, &to, &error).await;
             }
-            let delay = backoff_delay(RETRY_FIRST, failures, RETRY_MAX);
-            let jitter = (self.tables.node().platform().random() % 256) as u32;
+            let random = self.tables.node().platform().random();
+            let pause = failures.pauses.next_pause_with_jitter(random);
             let is_repaired =
                 |state: &State| state.line(id).is_none_or(|it| is_reported && it.error.is_none());
-            let _ = timeout(
-                delay - delay * jitter / 512,
-                self.until(|it| it.has_exited || is_repaired(it)),
-            )
-            .await;
-            failures += 1;
+            let _ =
+                timeout(pause, self.until(|state| state.has_exited || is_repaired(state))).await;
         }
     }
 
