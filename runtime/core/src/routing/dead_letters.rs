@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
+use crate::diagnostics::problems::Loss;
 use crate::escaped::Escaped;
 use crate::node::Node;
-use crate::node::problems::Loss;
 use crate::proto::retry::WARNING_PAUSE;
 
 /// How many dead letters a subscriber may fall behind before it misses some.

@@ -17,12 +17,12 @@ use super::first::first;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
 use super::pool::Offer;
 use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
+use crate::diagnostics::problems::Problem;
 use crate::escaped::Escaped;
-use crate::node::problems::Problem;
-use crate::node::requests::NODE_TASK;
+use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::proto::retry::START_PAUSE;
 use crate::proto::routing::Step;
-use crate::remote::pause::ReceiverKey;
+use crate::remote::backpressure::ReceiverKey;
 
 const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they stay queued while it starts or its \
                          supervisor retries, and the log shows why its starts fail";
