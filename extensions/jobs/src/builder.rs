@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use starlings_core::nodes::NodeBuilder;
 use starlings_runtime::Node;
+use starlings_tables::durable::generated::CancelReminders;
 
+use crate::reminders::cancel_all;
 use crate::store::JobStore;
 use crate::tables::InTables;
 
@@ -19,7 +21,7 @@ struct Chosen(Arc<dyn JobStore>);
 
 impl JobsIn for NodeBuilder {
     fn jobs_in(self, store: impl JobStore) -> Self {
-        self.extension(Chosen(Arc::new(store)))
+        self.extension(Chosen(Arc::new(store))).extension(CancelReminders(cancel_all))
     }
 }
 

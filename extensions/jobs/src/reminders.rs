@@ -32,7 +32,8 @@ use starlings_runtime::{
 use starlings_tables::durable::generated::{
     CancelReminders, Codec, EndReminder, Progress, Reminding, missed_occurrences,
 };
-use starlings_tables::{OwnerFence, Tables};
+use starlings_tables::store::StateKey;
+use starlings_tables::{OwnerFence, TableError, Tables, Tx};
 
 use crate::builder::store_of;
 use crate::error::JobError;
@@ -170,9 +171,8 @@ impl Reminders {
     /// reported while the actor's node does not run `Reminders`.
     ///
     /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed.
-    /// If it returns an error, the retry runs all its calls again. If it is interrupted, as by a crash, a retry within a day gets the stored
-    /// reply to each committed call that it repeats with equal arguments. The same applies on a node without `Reminders`.
-    /// The handler does run again if it is `#[local]`, if its reply and jobs
+    /// It may have undone a call, so a retry after an error or a crash repeats all its calls: give them idempotency keys, or use `Strict`.
+    /// On a node without `Reminders`, even the call itself can run again if it is `#[local]`, if its reply and jobs
     /// exceed 512 KiB, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
@@ -232,20 +232,17 @@ fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
         let tried = Tables::of(node).rehearse(&|tx| store.change_within(tx, &change).map(drop));
         tried.map_err(ExitReason::error)?;
         node.extension(|| EndReminder(ending::end));
-        node.extension(|| {
-            CancelReminders(|tx, actor| {
-                store_of(tx.node()).queue(Reminders::QUEUE).cancel_reminders_within(
-                    tx,
-                    &actor.kind,
-                    &actor.key,
-                )
-            })
-        });
+        node.extension(|| CancelReminders(cancel_all));
     }
     node.extension(Declared::default).0.write().insert(A::NAME);
     // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.
     OwnerFence::require_confirmation::<A>(node);
     Ok(())
+}
+
+pub(crate) fn cancel_all(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
+    let queue = store_of(tx.node()).queue(Reminders::QUEUE);
+    queue.cancel_reminders_within(tx, &actor.kind, &actor.key)
 }
 
 /// Periodic reminders have a function of their own, so that a worker which would end them after one delivery never gets them.
@@ -331,10 +328,6 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     }
     match reminding.progress() {
         Progress::Open | Progress::Ended => outcome,
-        Progress::Begun if matches!(outcome, Outcome::Failed(_)) => {
-            reminding.start_over().await;
-            outcome
-        }
         Progress::Begun => {
             if let Some(reminding) = Arc::into_inner(reminding) {
                 reminding.forget();

@@ -198,7 +198,8 @@ impl QueueRows {
             Phase::Waiting => after.due = before.due.min(now),
             Phase::Dead => after = Status { due: now, failures: 0, ..after },
         }
-        if !self.take_key_back(tx, id)? {
+        // A waiting job has its key, unless it is a reminder that `clear_state` has cancelled by removing the key.
+        if before.phase == Phase::Dead && !self.take_key_back(tx, id)? {
             return Ok(false);
         }
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)

@@ -169,14 +169,15 @@ impl QueueRows {
             snapshot.get(&self.keys, &encode(key)).is_some_and(|it| it.value() == row.key())
         });
         let due = match (&status.phase, &spec.options.schedule) {
-            (Phase::Waiting, _) => Some(status.due),
-            (Phase::Running { decision: None, .. }, _) if has_key => Some(status.due),
+            (Phase::Waiting | Phase::Running { decision: None, .. }, _) if has_key => {
+                Some(status.due)
+            }
             (Phase::Running { decision: Some(Decision::Finished), .. }, Some(schedule))
                 if has_key =>
             {
                 schedule.next_after(status.due).ok()
             }
-            (Phase::Running { .. } | Phase::Dead, _) => None,
+            (Phase::Waiting | Phase::Running { .. } | Phase::Dead, _) => None,
         };
         Ok(due.map(|due| {
             let is_delayed = status.is_delayed || due != status.due;

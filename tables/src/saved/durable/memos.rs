@@ -1,7 +1,9 @@
-//! The replies to the calls of a reminder whose job outlives their commits. After an interruption, the next attempt gets this *memo*
-//! instead of a second effect.
+//! The reply to a reminder whose actor runs on a node without `Reminders`, and so cannot end the job. After an interruption, the next
+//! attempt gets this *memo* instead of a second effect.
 //!
-//! A memo is stored like a request ID. The worker deletes it once the occurrence is over or has failed, and otherwise it expires.
+//! Only a delivery that is a single call has a memo. Any other future may have undone its call, so its retry must repeat that call.
+//!
+//! A memo is stored like a request ID. The worker deletes it once the occurrence is over, and otherwise it expires.
 
 use std::time::Duration;
 
@@ -28,9 +30,8 @@ struct Memo {
     reply: Bytes,
 }
 
-/// `ordinal` counts the calls of one attempt that have this digest.
-pub(super) fn memo_key(occurrence: &str, digest: u64, ordinal: u64) -> Vec<u8> {
-    bytes_of(&(MEMO, occurrence, digest, ordinal))
+pub(super) fn memo_key(occurrence: &str, method: &str) -> Vec<u8> {
+    bytes_of(&(MEMO, occurrence, method))
 }
 
 impl Instance {
@@ -54,18 +55,17 @@ impl Tables {
 
     pub(super) async fn delete_memos(&self, occurrence: &str) -> Result<(), TableError> {
         let all = [beginning_with(bytes_of(&(MEMO, occurrence)))];
-        loop {
-            let page = self.read_rows(REQUESTS, &all, PAGE_LEN).await?;
-            let mut changes = Vec::new();
-            for row in page.rows {
-                changes
-                    .extend(decode::<Memo>(&row.value).map(|memo| delete(EXPIRIES, memo.expiry)));
-                changes.push(delete(REQUESTS, row.key));
+        let mut changes = Vec::new();
+        for row in self.read_rows(REQUESTS, &all, PAGE_LEN).await?.rows {
+            if let Some(memo) = decode::<Memo>(&row.value) {
+                changes.push(delete(EXPIRIES, memo.expiry));
             }
-
-            if changes.is_empty() || !self.change_rows(&changes).await? || !page.has_more {
-                return Ok(());
-            }
+            changes.push(delete(REQUESTS, row.key));
         }
+
+        if !changes.is_empty() {
+            self.change_rows(&changes).await?;
+        }
+        Ok(())
     }
 }

@@ -16,8 +16,10 @@ use super::Durable;
 use super::book::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
 use super::stored::change_bytes;
 use super::turn::{add_change, instance_of};
-use super::wire::{Due, Proof, ReminderId, Response, Ticket};
+use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
+use crate::ReservedTable;
 use crate::error::TableError;
+use crate::proto::tree::Item as _;
 use crate::saved::commit::{Apply, Change};
 use crate::saved::instance::Instance;
 use crate::store::StateKey;
@@ -25,6 +27,12 @@ use crate::transaction::Tx;
 
 /// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
 const TICKETS_MAX: usize = 16;
+
+/// The table in which the crate for jobs keeps the keys of reminders. Frozen: files have it.
+const KEYS_TABLE: &str = "queue\tstarlings.reminders\tkeys";
+
+/// The index of that crate's variant `Key::Reminder`. The actor's kind and key, and the reminder's name, follow it. Frozen too.
+const REMINDER_VARIANT: u8 = 2;
 
 thread_local! {
     static MISSED: Cell<u64> = const { Cell::new(0) };
@@ -34,7 +42,7 @@ thread_local! {
 #[derive(Debug)]
 pub struct EndReminder(pub End);
 
-/// The extension of a node that cancels all reminders of an actor.
+/// The extension of a node that cancels all reminders of an actor. `Reminders` and `jobs_in` set it.
 #[derive(Debug)]
 pub struct CancelReminders(pub fn(&mut Tx<'_>, &StateKey) -> Result<(), TableError>);
 
@@ -52,13 +60,35 @@ pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) ->
     instance_of(cx).state.lock().book().tickets.retain(|ticket| !is_changed(&ticket.reminder));
 }
 
-/// Adds the cancellation of all reminders to the turn. A node without `Reminders` cannot reach them, and sets none.
+/// Adds the cancellation of all reminders to the turn, even on a node without `Reminders`.
 pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
-    if let Some(cancel) = cx.node().find_extension::<CancelReminders>() {
-        let key = instance_of(cx).key.clone();
-        add_change(cx, crate::KEY_BYTES_MAX, move |tx| cancel.0(tx, &key));
-        revoke_ticket(cx, |_| true);
+    let instance = instance_of(cx);
+    let cancel = match cx.node().find_extension::<CancelReminders>() {
+        Some(extension) => extension.0,
+        None if instance.tables.database().is_none() => remove_keys,
+        None => return,
+    };
+    let actor = instance.key.clone();
+    let change = move |tx: &mut Tx<'_>| cancel(tx, &actor);
+
+    // A durable actor can have reminders only in the store of its state.
+    if matches!(instance.tables.rehearse(&change), Err(TableError::OtherStore)) {
+        return;
     }
+
+    add_change(cx, crate::KEY_BYTES_MAX, change);
+    revoke_ticket(cx, |_| true);
+}
+
+/// Cancels reminders in the tables without the crate for jobs. A job that has lost its key counts as replaced, so when it falls due,
+/// it is deleted instead of delivered.
+fn remove_keys(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
+    let keys = ReservedTable::new(KEYS_TABLE);
+    let prefix = encode(&(REMINDER_VARIANT, &*actor.kind, &*actor.key));
+    for row in keys.prefix(tx, prefix)? {
+        keys.set(tx, row.key(), None)?;
+    }
+    Ok(())
 }
 
 impl Book {
@@ -93,7 +123,7 @@ impl Instance {
         let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
 
         let commits_before = self.state.lock().output.persisted();
-        let mut counts = matches!(due.proof, Proof::Memo(_));
+        let mut counts = matches!(due.proof, Proof::Memo(_) | Proof::None);
         if let Proof::End(occurrence) = &due.proof {
             MISSED.set(occurrence.missed);
         }
@@ -130,6 +160,7 @@ impl Instance {
     fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
         match proof {
+            Proof::None => None,
             Proof::End(occurrence) => {
                 let end = self.tables.node().find_extension::<EndReminder>()?.0;
                 let successor = if is_revoked { None } else { occurrence.successor.clone() };

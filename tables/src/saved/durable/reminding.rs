@@ -6,16 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{BoxedReply, Detour, Problem};
 use starlings_runtime::{BoxFuture, CallError, Node, RefError, Target, WireError, report_error};
 use tokio::time::sleep;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::Durable;
 use super::local_calls::{Lent, Slot};
 use super::memos::memo_key;
-use super::serving::digest;
 use super::sweep::SWEEP_INTERVAL;
 use super::turn::{encode_message, method_name};
 use super::wire::{
@@ -51,8 +48,7 @@ pub struct Reminding {
     reminder: Box<dyn DueReminder>,
     progress: Mutex<Progress>,
     /// Held during each call. A concurrent one would revoke its ticket, or mistake its commit for a cancellation.
-    /// It counts the calls with each digest.
-    calling: tokio::sync::Mutex<OrdMap<u64, u64>>,
+    calling: tokio::sync::Mutex<()>,
 }
 
 /// What has become of a reminder during an attempt.
@@ -134,17 +130,13 @@ impl Reminding {
         self.deliver(&ReminderCall::None, &mut None).await?.map(reply_in).transpose().map(drop)
     }
 
-    /// Deletes the memos of a future that has failed. It may have undone its calls, or need new replies, so its retry must repeat them.
-    pub async fn start_over(&self) {
-        let (tables, occurrence) = (Tables::of(&self.node), self.reminder.occurrence_id());
-        while tables.has_rows() && tables.delete_memos(&occurrence).await.is_err() {
-            sleep(SWEEP_INTERVAL).await;
-        }
-    }
-
     /// Deletes the memos in the background, once the dispatcher has had the time to finish the occurrence.
     pub fn forget(self) {
         let Self { node, reminder, .. } = self;
+        if !reminder.may_end() {
+            return;
+        }
+
         let tables = Tables::of(&node);
         node.run(async move {
             sleep(SWEEP_INTERVAL).await;
@@ -155,25 +147,22 @@ impl Reminding {
         });
     }
 
-    /// Returns `None` if the call needs no proof because the reminder has ended, or if the actor cannot commit one.
+    /// Returns `None` if the call must be made as an ordinary one, as after an earlier call has taken effect.
     async fn deliver(
         &self,
         call: &ReminderCall,
         slot: &mut Slot,
     ) -> Result<Option<Response>, RefError> {
-        let mut calling = self.calling.lock().await;
-        let memo = self.next_memo(call, &mut calling);
+        let _calling = self.calling.lock().await;
+        let memo = self.memo_of(call);
         let unavailable = |error| RefError::Unavailable(format!("{} ({error})", self.to));
 
-        while self.progress() != Progress::Ended {
+        while matches!(self.progress(), Progress::Open | Progress::Withdrawn) {
             let ticket = self.node.platform().random();
             let Some(can_end) = self.watch(ticket).await? else { break };
 
-            let occurrence = if self.progress() == Progress::Begun {
-                None
-            } else {
-                let occurrence = self.reminder.read().await.map_err(unavailable)?;
-                Some(occurrence.ok_or_else(|| self.withdraw())?)
+            let Some(occurrence) = self.reminder.read().await.map_err(unavailable)? else {
+                return Err(self.withdraw());
             };
             if let Some(key) = &memo
                 && let Some(reply) =
@@ -183,22 +172,24 @@ impl Reminding {
                 return Ok(Some(Response::Reply(reply)));
             }
 
-            let (proof, progress) = match (occurrence, &memo) {
-                (Some(occurrence), _) if can_end && self.reminder.may_end() => {
-                    (Proof::End(occurrence), Progress::Ended)
-                }
-                (_, Some(key)) => (Proof::Memo(key.clone()), Progress::Begun),
-                (_, None) => {
-                    *self.progress.lock() = Progress::Begun;
-                    break;
-                }
+            let ends = can_end && self.reminder.may_end();
+            let proof = if ends {
+                Proof::End(occurrence)
+            } else if let Some(key) = &memo {
+                Proof::Memo(key.clone())
+            } else if matches!(call, ReminderCall::None | ReminderCall::Local) {
+                *self.progress.lock() = Progress::Begun;
+                break;
+            } else {
+                Proof::None
             };
+
             let _lent = Lent::new(&self.node, ticket, slot);
             let response = self
                 .ask(&Request::Remind { due: Due { ticket, proof }, call: call.clone() })
                 .await?;
             if let Response::Ended(reply) = response {
-                *self.progress.lock() = progress;
+                *self.progress.lock() = if ends { Progress::Ended } else { Progress::Begun };
                 return Ok(Some(Response::Reply(reply)));
             } else if !matches!(response, Response::NoTicket | Response::NotBegun) {
                 return Ok(Some(response));
@@ -207,19 +198,13 @@ impl Reminding {
         Ok(None)
     }
 
-    /// A strict actor needs no memos, and the reply to a `#[local]` call cannot be stored.
-    fn next_memo(&self, call: &ReminderCall, counts: &mut OrdMap<u64, u64>) -> Option<Vec<u8>> {
-        let digest = match call {
-            _ if self.codec.is_strict => return None,
-            ReminderCall::None | ReminderCall::Local => return None,
-            ReminderCall::Plain(message) => digest(message),
-            ReminderCall::Idempotent { request_id, message } => {
-                xxh3_64(&encode(&(request_id, digest(message))))
-            }
-        };
-        let count = counts.entry(digest).or_default();
-        *count += 1;
-        Some(memo_key(&self.reminder.occurrence_id(), digest, *count))
+    /// Returns the key of the call's [memo](super::memos), if it can have one. The reminder of a strict actor waits instead.
+    fn memo_of(&self, call: &ReminderCall) -> Option<Vec<u8>> {
+        let ReminderCall::Plain(message) = call else { return None };
+        if self.codec.is_strict || !self.reminder.may_end() {
+            return None;
+        }
+        Some(memo_key(&self.reminder.occurrence_id(), &message.method))
     }
 
     /// Leaves a ticket with the actor. Returns whether its node can end the job, or `None` if that runs 0.1.4.

@@ -57,6 +57,8 @@ pub(super) enum Proof {
     End(Occurrence),
     /// The [memo](super::memos) with this key.
     Memo(Vec<u8>),
+    /// A retry runs the handler again.
+    None,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +117,7 @@ pub(super) enum Response {
     Refused(String),
     Reply(Bytes),
     RequestIdReused,
-    /// The reply of a handler whose commit has ended the reminder. With `Proof::Memo`, any commit counts.
+    /// The reply of a handler whose commit has ended the reminder. Without `Proof::End`, any commit counts.
     Ended(Bytes),
     /// The instance does not have the ticket, and has done nothing.
     NoTicket,

@@ -50,6 +50,11 @@ impl Meter {
     }
 
     #[call]
+    fn undo(&mut self, amount: u64) {
+        self.total -= amount;
+    }
+
+    #[call]
     fn total(&self) -> u64 {
         self.total
     }
@@ -68,6 +73,11 @@ impl StrictMeter {
     }
 
     #[call]
+    fn wipe(&self, cx: &mut Cx<Self>) {
+        cx.clear_state();
+    }
+
+    #[call]
     #[local]
     fn raise_locally(&mut self) {
         self.total += 1;
@@ -78,10 +88,6 @@ impl StrictMeter {
         self.total += amount;
         self.total
     }
-}
-
-fn interruption() -> RefError {
-    RefError::Unavailable("another actor".to_owned())
 }
 
 fn meters() -> Vec<ChildSpec> {
@@ -139,6 +145,19 @@ fn without_strict_a_closure_that_fails_after_a_commit_repeats_its_calls() {
         meter.fail_once(reminder).await
     });
     check_total(&reminders, 21);
+}
+
+#[test]
+fn an_interrupted_closure_repeats_the_call_that_it_had_undone() {
+    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
+        meter.add(10).await?;
+        if meter.fail_once(reminder).await?.is_err() {
+            meter.undo(10).await?;
+            return Err(RefError::Unavailable("another actor".to_owned()));
+        }
+        Ok(())
+    });
+    check_total(&reminders, 11);
 }
 
 #[test]
@@ -209,10 +228,7 @@ fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect()
     seeds(1).run(async |world| {
         let reminders = Reminders::new()
             .deliver(|meter: Ref<StrictMeter>, _| async move { meter.raise(1).await.map(drop) })
-            .deliver(|meter: Ref<Meter>, _| async move {
-                meter.add(1).await?;
-                Err::<(), _>(interruption())
-            });
+            .deliver(|meter: Ref<Meter>, _| meter.add(1));
         let node = start(&world, reminders.clone()).await?;
         node.queue(Reminders::QUEUE).pause().await?;
         node.keyed::<StrictMeter>("strict").get("gas").arm().await?;
@@ -232,6 +248,36 @@ fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect()
         Supervisor::one_for_one().child(child).start(&host).await?;
         sleep(secs(20)).await;
         assert_eq!(strict.raise(0).await?, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn clearing_a_state_on_a_host_without_reminders_cancels_them() {
+    seeds(1).run(async |world| {
+        let reminders =
+            Reminders::new().deliver(|meter: Ref<StrictMeter>, _| meter.raise_locally());
+        let node = start(&world, reminders.clone()).await?;
+        node.queue(Reminders::QUEUE).pause().await?;
+        for key in ["gas", "gasoline"] {
+            node.keyed::<StrictMeter>("strict").get(key).arm().await?;
+        }
+        node.shutdown().await;
+
+        let [node] = start_with(&world, ["a"], Store::File, meters).await?;
+        let strict = node.keyed::<StrictMeter>("strict");
+        strict.get("gas").wipe().await?;
+        // Waking a reminder, as the dispatcher does, must not revive it.
+        for job in node.queue(Reminders::QUEUE).jobs(JobFilter::All).await? {
+            node.queue(Reminders::QUEUE).retry(job.id).await?;
+        }
+
+        Supervisor::one_for_one().child(reminders.into_child()).start(&node).await?;
+        node.queue(Reminders::QUEUE).resume().await?;
+        sleep(secs(6)).await;
+        assert_eq!(strict.get("gas").raise(0).await?, 0);
+        assert_eq!(strict.get("gasoline").raise(0).await?, 1);
+        assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
         Ok(())
     });
 }
