@@ -261,11 +261,16 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
     }
 
     fn key(&self) -> String {
-        self.lasting_name().map(|(_, key)| key.to_string()).unwrap_or_default()
+        match self.lasting_name() {
+            Some((_kind, key)) => key.to_string(),
+            None => String::new(),
+        }
     }
 
     fn clear_state(&self) {
-        turn::in_handler(self).state.lock().book().staged.clears = true;
+        let instance = turn::in_handler(self);
+        instance.state.lock().book().staged.clears = true;
+
         if A::IS_STRICT {
             reminders::cancel_all(self);
         }

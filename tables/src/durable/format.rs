@@ -87,7 +87,7 @@ impl Tables {
     pub(super) async fn must_use_rows(&self) -> Result<bool, TableError> {
         let known = self.known_format();
         if self.read_format().await? == DurableFormat::Undecided {
-            let _turn =
+            let _deciding =
                 timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
             if self.read_format().await? == DurableFormat::Undecided {
                 let peers = releases_of_peers(self.node()).await;

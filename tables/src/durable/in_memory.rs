@@ -30,11 +30,14 @@ use crate::transaction::Encoded;
 /// further message, so that one write always fits into a transaction.
 pub(super) const CHANGES_BYTES_MAX: usize = 512 << 10;
 
+/// The bookkeeping of one instance of a durable actor.
 #[derive(Default)]
 pub(crate) struct Book {
+    /// The outbox and the request IDs, if the store has the format of 0.1.4.
     pub(super) ledger: Ledger,
     /// The state as of the latest commit, or `None` while the actor has its first state and that is not stored.
     pub(super) state: Option<Encoded>,
+    /// The state that `init` has returned.
     pub(super) first: Encoded,
     /// The fields in `state` that this build does not know.
     pub(super) unknown: Option<Box<UnknownFields>>,
@@ -44,24 +47,29 @@ pub(crate) struct Book {
     /// The bytes of the jobs and rows that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
-    /// Oldest first, and at most one for each job.
+    /// The reminders that are being delivered: oldest first, and at most one for each job.
     pub(super) tickets: Vec<Ticket>,
     pub(super) marker: Marker,
+    /// The actor types to which this one sends.
     pub(super) receivers: &'static [Receiver],
     /// Set if the instance uses rows. Its ledger is then empty.
     pub(super) in_rows: Option<Arc<InRows>>,
     pub(super) inbox: Inbox,
+    /// The idempotent calls that wait for a lookup, and the recently added request IDs.
     pub(super) requests: Requests,
     /// Set until the instance exits.
     pub(super) resume: Option<Resume>,
-    /// How many of its messages the actor has handled.
+    /// How many `Resume` requests the actor has handled.
     pub(super) resume_count: u64,
 }
 
+/// What an instance needs if its store keeps messages and request IDs as rows.
 pub(super) struct InRows {
     /// The actor's own type.
     pub(super) receiver: Receiver,
+    /// For how long a request ID is kept.
     pub(super) retention: Duration,
+    /// The clock by which request IDs expire.
     pub(super) clock: Arc<StoreClock>,
     pub(super) backlogs: Arc<Backlogs>,
 }
@@ -88,8 +96,10 @@ pub enum Receipt {
 #[derive(Default)]
 pub(super) struct Staged {
     pub(super) sends: Vec<(Address, Message)>,
+    /// The changes of jobs and reminders.
     pub(super) changes: Vec<Change>,
     pub(super) changes_bytes: usize,
+    /// Whether it has called `clear_state`.
     pub(super) clears: bool,
     /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
     pub(super) is_declined: bool,
@@ -100,21 +110,31 @@ pub(super) struct Staged {
 }
 
 impl Book {
+    /// The state to which a rollback returns.
     pub(super) fn current(&self) -> &Encoded {
         self.state.as_ref().unwrap_or(&self.first)
     }
 
+    pub(super) fn state_bytes(&self) -> usize {
+        let (bytes, _form) = self.current();
+        bytes.len()
+    }
+
     /// An upper bound on the bytes of the next write.
     pub(crate) fn bytes(&self) -> usize {
-        self.current().0.len() + self.ledger.sizes.all + self.changes_bytes
+        self.state_bytes() + self.ledger.sizes.all + self.changes_bytes
     }
 
     /// Encodes the value for a write, which stands for all commits so far.
     pub(crate) fn encode(&mut self) -> StateWrite {
         let ledger = self.encode_ledger();
-        let value = join(self.state.as_ref(), &ledger);
-        self.marker.is_needed |= value.is_none();
-        value.map_or(StateWrite::Remove, StateWrite::Save)
+        if let Some(value) = join(self.state.as_ref(), &ledger) {
+            return StateWrite::Save(value);
+        }
+
+        // The record keeps its owner until the instance exits. After a crash, the marker lets a host find and remove it.
+        self.marker.is_needed = true;
+        StateWrite::Remove
     }
 }
 
@@ -125,9 +145,13 @@ impl State {
 
     /// Whether the actor must wait for its writer before it begins a message.
     pub(crate) fn is_full(&self) -> bool {
-        let has_jobs =
-            self.durable.as_ref().is_some_and(|it| it.changes_bytes >= CHANGES_BYTES_MAX);
-        self.output.is_full() || (has_jobs && !self.is_all_stored() && !self.output.has_failed())
+        if self.output.is_full() {
+            return true;
+        }
+
+        let Some(book) = &self.durable else { return false };
+        let is_writing = !self.is_all_stored() && !self.output.has_failed();
+        is_writing && book.changes_bytes >= CHANGES_BYTES_MAX
     }
 
     pub(super) const fn is_all_stored(&self) -> bool {
@@ -151,35 +175,37 @@ impl Instance {
                 }
                 (book.resume.clone(), book.resume_count)
             };
+
             let Some(resume) = resume else { return false };
             if !resume().await {
                 return false;
             }
 
             // The overflow policy of the mailbox may drop the message.
-            let has_run = |state: &State| {
-                state.durable.as_ref().is_none_or(|book| book.resume_count != count)
-            };
-            let _ = timeout(SWEEP_INTERVAL, self.until(|state| state.has_exited || has_run(state)))
-                .await;
+            let handled = self.until(|state| match &state.durable {
+                Some(book) => state.has_exited || book.resume_count != count,
+                None => true,
+            });
+            let _ = timeout(SWEEP_INTERVAL, handled).await;
         }
     }
 
-    /// The instance is about to exit.
+    /// Commits what is left and returns the waiting calls, before the instance exits.
     pub(crate) fn close_book(self: &Arc<Self>) {
         self.commit_ledger();
+        // The closure is dropped outside the lock.
         let _resume = self.state.lock().book().resume.take();
         self.return_calls();
     }
 
     /// Waits for the outcome of the commit with this number.
     pub(super) async fn is_stored(&self, number: u64) -> bool {
-        let is_decided = |State { output, has_exited, .. }: &State| {
-            output.is_durable(number)
-                || output.has_failed()
-                || (*has_exited && output.persisted() < number)
-        };
-        self.until(is_decided).await;
+        self.until(|state| {
+            let will_never_begin = state.has_exited && state.output.persisted() < number;
+            state.output.is_durable(number) || state.output.has_failed() || will_never_begin
+        })
+        .await;
+
         self.state.lock().output.is_durable(number)
     }
 

@@ -13,12 +13,13 @@ use crate::store::StateKey;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ledger {
+    /// The outbox, which has a [`Line`] for each receiver.
     pub(super) lines: OrdMap<LineId, Line>,
     /// For each line to this actor, the number of the last message that was applied.
     pub(super) marks: OrdMap<LineId, u64>,
     /// The highest stamp of a line that was released.
     pub(super) floor: u64,
-    /// Oldest first.
+    /// The replies to idempotent calls, oldest first.
     pub(super) answers: VecDeque<Answer>,
     /// The time by which answers age. See [`Ledger::age`].
     pub(super) clock: u64,
@@ -67,10 +68,10 @@ pub(super) struct Address {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     pub(super) request_id: String,
-    /// Of the method and its arguments.
+    /// The hash of the method and its arguments.
     pub(super) digest: u64,
     pub(super) reply: Bytes,
-    /// By the ledger's clock.
+    /// When the call was answered, by the ledger's clock.
     pub(super) at: u64,
 }
 
@@ -80,12 +81,12 @@ impl Ledger {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let damaged = |error| format!("the outbox beside the state cannot be read: {error}");
         if bytes.is_empty() {
-            Ok(Self::default())
-        } else {
-            postcard::from_bytes(bytes).map_err(damaged)
+            return Ok(Self::default());
         }
+
+        postcard::from_bytes(bytes)
+            .map_err(|error| format!("the outbox beside the state cannot be read: {error}"))
     }
 }
 

@@ -21,17 +21,21 @@ use super::wire::Response;
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
 use crate::state::instance::Instance;
-use crate::store::{RowPage, StoredRow};
+use crate::store::RowPage;
 
 impl Instance {
+    /// Notes that these channels may have messages. A channel holds the messages of one sender to one receiver.
     pub(super) fn on_woken(self: &Arc<Self>, mut channels: Vec<Channel>) {
-        let own = inbox_of(&self.key).from;
-        channels.retain(|channel| channel.0.starts_with(&own));
-        if self.state.lock().book().inbox.on_woken(channels) {
+        let own_prefix = inbox_of(&self.key).from;
+        channels.retain(|Channel(key)| key.starts_with(&own_prefix));
+
+        let must_start_task = self.state.lock().book().inbox.on_woken(channels);
+        if must_start_task {
             self.tables.node().run(Arc::clone(self).drive_inbox());
         }
     }
 
+    /// Reads a page of messages, lets the actor handle it, and waits for the commit, until no channel is left.
     async fn drive_inbox(self: Arc<Self>) {
         while !self.state.lock().has_exited {
             let channels = self.state.lock().book().inbox.begin_read();
@@ -45,6 +49,7 @@ impl Instance {
             }
             let is_handled = self.resume_until(|book| book.inbox.ready.is_empty()).await;
 
+            // Until the commit has deleted the rows, another read would return the same messages.
             let number = self.state.lock().output.persisted();
             if !self.is_stored(number).await {
                 return;
@@ -54,10 +59,18 @@ impl Instance {
             }
         }
 
+        self.wake_successor().await;
+    }
+
+    /// Once this instance has exited, tells the next one of the channels that are left. A singleton sweeps its inbox when it starts.
+    async fn wake_successor(&self) {
         self.until(|state| state.has_exited).await;
         let channels = self.state.lock().book().inbox.take_unfinished();
-        if let Some(rows) = self.in_rows().filter(|_| !self.key.kind.is_empty()) {
-            wake(self.tables.node(), rows.receiver, rows.receiver.address_of(&self.key), channels);
+
+        let is_singleton = self.key.kind.is_empty();
+        if !is_singleton && let Some(in_rows) = self.in_rows() {
+            let address = in_rows.receiver.address_of(&self.key);
+            wake(self.tables.node(), in_rows.receiver, address, channels);
         }
     }
 
@@ -73,30 +86,41 @@ impl Instance {
         }
     }
 
-    /// Deletes the converted messages that this actor had applied before the switch. Returns whether there were any.
+    /// Deletes the messages from outboxes of 0.1.4 that this actor had applied before they became rows. Returns whether there were any.
     async fn drop_applied(&self, page: &RowPage) -> Result<bool, TableError> {
-        let origin = |row: &StoredRow| decode::<MessageRow>(&row.value)?.origin;
-        let converted: Vec<_> =
-            page.rows.iter().filter_map(|row| Some((origin(row)?, &row.key))).collect();
+        let mut converted = Vec::new();
+        for row in &page.rows {
+            if let Some(MessageRow { origin: Some(origin), .. }) = decode(&row.value) {
+                converted.push((origin, &row.key));
+            }
+        }
         let lines = converted.iter().map(|(origin, _)| bytes_of(&origin.line)).collect();
         let marks = self.tables.find_rows(MARKS, lines).await?;
 
-        let applied = converted.into_iter().filter(|(origin, _)| is_applied(*origin, &marks));
-        let changes: Vec<_> = applied.map(|(_, key)| take(MESSAGES, key.clone())).collect();
-        if !changes.is_empty() {
-            self.tables.change_rows(&changes).await?;
+        let mut deletions = Vec::new();
+        for (origin, key) in converted {
+            if is_applied(origin, &marks) {
+                deletions.push(take(MESSAGES, key.clone()));
+            }
         }
-        Ok(!changes.is_empty())
+        if deletions.is_empty() {
+            return Ok(false);
+        }
+
+        self.tables.change_rows(&deletions).await?;
+        Ok(true)
     }
 
     /// Stores the error with the message. Only a pause that is shorter than that between two sweeps needs a timer.
     fn on_delivery_failed(self: &Arc<Self>, Delivery { key, mut row }: Delivery, error: &str) {
         let node = self.tables.node();
-        report_undelivered(node, &row.actor, &self.key, error, row.failure.is_none());
+        let is_first_failure = row.failure.is_none();
+        report_undelivered(node, &row.actor, &self.key, error, is_first_failure);
 
         let channel = Channel::of(&key);
         let pause = row.on_failed(error, self.wall_clock_ms());
         self.state.lock().book().inbox.on_failed(&channel);
+
         // After an error the instance exits, and the message stays as it is.
         let _ = self.add_to_commit(|state| {
             let change = row.update(key);
@@ -142,5 +166,6 @@ pub(super) fn handle_next<A: Durable>(
 }
 
 fn is_applied(Origin { line, number }: Origin, marks: &OrdMap<Vec<u8>, Bytes>) -> bool {
-    marks.get(&bytes_of(&line)).and_then(|mark| decode(mark)).is_some_and(|mark| number <= mark)
+    let Some(mark) = marks.get(&bytes_of(&line)) else { return false };
+    decode::<u64>(mark).is_some_and(|last_applied| number <= last_applied)
 }

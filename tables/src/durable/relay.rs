@@ -29,7 +29,7 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Delivers the due messages of sorted channels, and returns those that need another turn. A sweep finds what is left after an error.
+    /// Delivers the due messages of sorted channels, and returns those that need another pass. A sweep finds what is left after an error.
     pub(super) async fn run(&self, mut channels: &[Channel]) -> Result<Vec<Channel>, DurableError> {
         let mut unfinished = Vec::new();
         while let Some(first) = self.read(channels, 1).await?.rows.pop() {

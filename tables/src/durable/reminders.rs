@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use starlings_runtime::Cx;
-use tokio::sync::oneshot;
 
 use super::Durable;
 use super::in_memory::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
@@ -131,8 +130,7 @@ impl Instance {
             if !is_err {
                 counts = true;
                 let ending = self.prove(reminder.clone(), &due.proof, reply);
-                self.state.lock().book().staged.ending =
-                    ending.map(|apply| Change { apply, caller: oneshot::channel().0 });
+                self.state.lock().book().staged.ending = ending.map(Change::without_caller);
             }
         });
         MISSED.set(0);
@@ -160,7 +158,8 @@ impl Instance {
     fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
         match proof {
-            Proof::None => None,
+            // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
+            Proof::None => Some(Box::new(|_| Ok(()))),
             Proof::End(occurrence) => {
                 let end = self.tables.node().find_extension::<EndReminder>()?.0;
                 let successor = if is_revoked { None } else { occurrence.successor.clone() };

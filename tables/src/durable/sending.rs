@@ -1,4 +1,4 @@
-//! Turns the messages and the receipt of a turn into the rows of its commit, and wakes the receivers after that commit.
+//! Converts the messages and the receipt of a turn into the rows of its commit, and wakes the receivers after that commit.
 
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use super::wire::Message;
 use crate::proto::keys::bytes_of;
 use crate::state::in_tables::row_key;
 use crate::state::instance::Instance;
+use crate::store::RowChange;
 use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// Most bytes of the state, rows and jobs of one handler. The rest of a transaction is for the earlier handlers of its write, and
@@ -24,14 +25,14 @@ use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
 const TURN_BYTES_MAX: usize = TRANSACTION_BYTES_MAX - 2 * CHANGES_BYTES_MAX;
 
 impl Instance {
+    /// Fails if the inbox of one of the receivers is at its limit.
     pub(super) fn check_backlogs(
         &self,
         in_rows: &InRows,
         sends: &[(Address, Message)],
     ) -> Result<(), CallError> {
-        let Some(full) =
-            sends.iter().map(|(to, _)| to.state_key()).find(|to| in_rows.backlogs.is_full(to))
-        else {
+        let mut receivers = sends.iter().map(|(to, _)| to.state_key());
+        let Some(full) = receivers.find(|receiver| in_rows.backlogs.is_full(receiver)) else {
             return Ok(());
         };
 
@@ -46,6 +47,7 @@ impl Instance {
         Err(CallError::Overloaded)
     }
 
+    /// Adds a turn to the open commit, with a row for each message and for the receipt. After an error, nothing is added.
     pub(super) fn commit_rows(
         self: &Arc<Self>,
         in_rows: &Arc<InRows>,
@@ -57,21 +59,12 @@ impl Instance {
         let mut rows = Vec::new();
         let mut sent_bytes = OrdMap::<Address, usize>::new();
         for (to, message) in sends {
-            let receiver = to.state_key();
-            check_size(row_key(&receiver.kind, &receiver.key).len(), KEY_BYTES_MAX)?;
-            check_size(message.arguments.len(), VALUE_BYTES_MAX)?;
-            let row = MessageRow {
-                actor: to.actor.clone(),
-                message,
-                sent_at: self.wall_clock_ms(),
-                origin: None,
-                ..MessageRow::default()
-            };
-            let change = row.append_to(Channel::new(&self.key, &receiver));
+            let change = self.append_to_inbox(&to, message)?;
             *sent_bytes.entry(to).or_default() += change_bytes(&change);
             rows.push(change);
         }
 
+        // The receipt is in the same write as the state, so the message that was handled takes effect once.
         let mut request = None;
         match receipt {
             Receipt::None | Receipt::Reply => {}
@@ -85,18 +78,21 @@ impl Instance {
                 request = Some((request_id, row));
             }
         }
+
+        // The sizes are checked here, because a refusal by the store would fail the other turns of the write too.
         update.changes_bytes += rows.iter().map(change_bytes).sum::<usize>();
         let state_bytes = match &update.encoded {
             Some((bytes, _)) => bytes.len(),
-            None => self.state.lock().book().current().0.len(),
+            None => self.state.lock().book().state_bytes(),
         };
         check_size(state_bytes + arguments_bytes, TURN_BYTES_MAX)?;
-        check_turn(state_bytes + update.changes_bytes)?;
+        check_size_with_keys(state_bytes + update.changes_bytes)?;
 
         let added = self.add_to_commit(|state| {
             state.add_turn(update);
             state.add_rows(rows);
             if let Some((request_id, row)) = request {
+                // Until this commit is stored, a retry can find the request ID only in memory.
                 let commit = state.output.persisted();
                 state.book().requests.on_added(commit, request_id, row);
             }
@@ -105,16 +101,43 @@ impl Instance {
         added.map_err(call_error)?;
 
         if !sent_bytes.is_empty() {
-            let (this, in_rows) = (Arc::downgrade(self), Arc::clone(in_rows));
-            self.hold(Box::new(move |stored| {
-                if let Some(this) = this.upgrade().filter(|_| stored.is_ok()) {
-                    this.on_sent(&in_rows, sent_bytes);
-                }
-            }));
+            self.wake_after_commit(Arc::clone(in_rows), sent_bytes);
         }
         Ok(())
     }
 
+    fn append_to_inbox(&self, to: &Address, message: Message) -> Result<RowChange, CallError> {
+        let receiver = to.state_key();
+        check_size(row_key(&receiver.kind, &receiver.key).len(), KEY_BYTES_MAX)?;
+        check_size(message.arguments.len(), VALUE_BYTES_MAX)?;
+
+        let row = MessageRow {
+            actor: to.actor.clone(),
+            message,
+            sent_at: self.wall_clock_ms(),
+            origin: None,
+            ..MessageRow::default()
+        };
+        Ok(row.append_to(Channel::new(&self.key, &receiver)))
+    }
+
+    fn wake_after_commit(
+        self: &Arc<Self>,
+        in_rows: Arc<InRows>,
+        sent_bytes: OrdMap<Address, usize>,
+    ) {
+        // The instance owns the closure, so a strong reference would be a cycle.
+        let instance = Arc::downgrade(self);
+        self.hold(Box::new(move |stored| {
+            if stored.is_ok()
+                && let Some(instance) = instance.upgrade()
+            {
+                instance.on_sent(&in_rows, sent_bytes);
+            }
+        }));
+    }
+
+    /// Tells each receiver to read its inbox. If a wake-up is lost, a [sweep](super::sweep) finds the messages.
     fn on_sent(&self, in_rows: &InRows, sent_bytes: OrdMap<Address, usize>) {
         let receivers = self.state.lock().book().receivers;
         for (to, bytes) in sent_bytes {
@@ -127,7 +150,7 @@ impl Instance {
     }
 }
 
-fn check_turn(bytes: usize) -> Result<(), CallError> {
+fn check_size_with_keys(bytes: usize) -> Result<(), CallError> {
     if bytes <= TURN_BYTES_MAX {
         return Ok(());
     }

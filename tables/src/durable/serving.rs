@@ -27,62 +27,80 @@ pub async fn serve<A: Durable>(
     reply: Reply<Bytes>,
     cx: &mut Cx<A>,
 ) -> starlings_runtime::Result<()> {
+    let Ok(request) = postcard::from_bytes(request) else {
+        respond(reply, &Response::Refused("the request is that of a later release".to_owned()));
+        return Ok(());
+    };
     let instance = instance_of(cx);
     let has_rows = instance.in_rows().is_some();
-    let response = match postcard::from_bytes(request) {
-        Ok(Request::Call { request_id, message }) => {
-            return on_call(actor, cx, Call { request_id, message, due: None, reply }).await;
+
+    let response = match request {
+        Request::Call { request_id, message } => {
+            let call = Call { request_id, message, due: None, reply };
+            return on_call(actor, cx, call).await;
         }
-        Ok(Request::Read { channels }) => {
+
+        // Messages in the actor's inbox.
+        Request::Read { channels } => {
             if has_rows {
                 instance.on_woken(channels);
             }
             Response::Done
         }
-        Ok(Request::Resume) => resume(actor, cx).await?,
-        Ok(Request::Watch(ticket)) => instance.watch(ticket),
-        Ok(Request::Remind { due, call }) => match call {
+        Request::Resume => resume(actor, cx).await?,
+
+        // Reminders.
+        Request::Watch(ticket) => instance.watch(ticket),
+        Request::Remind { due, call } => match call {
             ReminderCall::None => instance.end_reminder(&due),
             ReminderCall::Plain(message) => {
-                apply_due(actor, cx, &due, &message, &|_| Receipt::Reply)
+                apply_reminder(actor, cx, &due, &message, &|_| Receipt::Reply)
             }
             ReminderCall::Idempotent { request_id, message } => {
-                return on_call(actor, cx, Call { request_id, message, due: Some(due), reply })
-                    .await;
+                let call = Call { request_id, message, due: Some(due), reply };
+                return on_call(actor, cx, call).await;
             }
-            ReminderCall::Local => apply_local(actor, cx, &due),
+            ReminderCall::Local => apply_local_reminder(actor, cx, &due),
         },
 
-        Ok(Request::Find { key }) => {
+        // Messages from a sender that has another store, or whose store has the format of 0.1.4.
+        Request::Find { key } => {
             match Box::pin(instance.tables.find_row_if_switched(MESSAGES, key)).await {
                 Ok(None) => Response::Missing { host: cx.node().instance().clone() },
                 Ok(Some(_)) | Err(_) => Response::Done,
             }
         }
-        Ok(Request::Relay { host, .. }) if host != *cx.node().instance() => Response::NotBegun,
-        Ok(Request::Relay { line, stamp, number, message, .. }) => {
+        Request::Relay { host, .. } if host != *cx.node().instance() => Response::NotBegun,
+        Request::Relay { line, stamp, number, message, .. } => {
             deliver(actor, cx, Origin { line, number }, stamp, &[message]).await
         }
-        Ok(Request::Deliver { line, stamp, first, messages }) => {
+        Request::Deliver { line, stamp, first, messages } => {
             deliver(actor, cx, Origin { line, number: first }, stamp, &messages).await
         }
-        Ok(Request::Release { line, stamp }) if has_rows => {
+        Request::Release { line, stamp } if has_rows => {
             Box::pin(instance.release_mark(line, stamp)).await.unwrap_or_else(|refusal| refusal)
         }
-        Ok(Request::Release { line, stamp }) => {
+        Request::Release { line, stamp } => {
             embedded::release(&instance, line, stamp, reply);
             return Ok(());
         }
-        Ok(Request::Wake { marker }) => embedded::wake(&instance, marker),
-        Ok(Request::Repair { line, number, discards }) => {
+
+        // The actor's own outbox, in the format of 0.1.4.
+        Request::Wake { marker } => embedded::wake(&instance, marker),
+        Request::Repair { line, number, discards } => {
             embedded::repair(&instance, line, number, discards)
         }
-        Err(_) => Response::Refused("the request is that of a later release".to_owned()),
     };
-    reply.send(encode(&response).into());
+
+    respond(reply, &response);
     Ok(())
 }
 
+fn respond(reply: Reply<Bytes>, response: &Response) {
+    reply.send(encode(response).into());
+}
+
+/// Handles a call with an idempotency key.
 async fn on_call<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
@@ -94,10 +112,11 @@ async fn on_call<A: Durable>(
     }
 
     let response = embedded::call(actor, cx, &call);
-    call.reply.send(encode(&response).into());
+    respond(call.reply, &response);
     Ok(())
 }
 
+/// Applies consecutive messages of one sender, except those that were applied before.
 async fn deliver<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
@@ -119,49 +138,53 @@ async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime:
 
     let instance = instance_of(cx);
     for _ in 0..RESUME_LEN_MAX {
+        // An event from `continue_with` must run before the next message.
         let must_pause = cx.has_next_event() || instance.state.lock().is_full();
         if must_pause || !receiving::handle_next(&instance, actor, cx) {
             break;
         }
     }
 
+    // The task that reads the inbox sends another `Resume` if messages are left.
     instance.state.lock().book().resume_count += 1;
     instance.changed.notify_waiters();
     Ok(Response::Done)
 }
 
 /// Runs the handler of a call whose request ID is new.
-pub(super) fn apply_call<A: Durable>(
-    actor: &mut A,
-    cx: &mut Cx<A>,
-    Call { request_id, message, due, .. }: &Call,
-) -> Response {
-    let digest = digest(message);
-    let receipt =
-        |reply| Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, at: 0 });
-    if let Some(due) = due {
-        return apply_due(actor, cx, due, message, &receipt);
+pub(super) fn apply_call<A: Durable>(actor: &mut A, cx: &mut Cx<A>, call: &Call) -> Response {
+    let digest = digest(&call.message);
+    let receipt_for = |reply| {
+        Receipt::Answer(Answer { request_id: call.request_id.clone(), digest, reply, at: 0 })
+    };
+
+    if let Some(due) = &call.due {
+        return apply_reminder(actor, cx, due, &call.message, &receipt_for);
     }
-    apply(actor, cx, message, &mut |reply, _| receipt(reply))
-        .map_or_else(|refusal| refusal, Response::Reply)
+    match apply(actor, cx, &call.message, &mut |reply, _is_err| receipt_for(reply)) {
+        Ok(reply) => Response::Reply(reply),
+        Err(refusal) => refusal,
+    }
 }
 
-fn apply_due<A: Durable>(
+/// Runs the handler of a reminder, unless the reminder has changed since its worker has read it.
+fn apply_reminder<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
     due: &Due,
     message: &Message,
-    receipt: &dyn Fn(Bytes) -> Receipt,
+    receipt_for: &dyn Fn(Bytes) -> Receipt,
 ) -> Response {
     instance_of(cx).remind(due, |on_reply| {
         apply(actor, cx, message, &mut |reply, is_err| {
             on_reply(&reply, is_err);
-            receipt(reply)
+            receipt_for(reply)
         })
     })
 }
 
-fn apply_local<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) -> Response {
+/// Like [`apply_reminder`], for a `#[local]` call, whose message and reply are passed in memory.
+fn apply_local_reminder<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) -> Response {
     instance_of(cx).remind(due, |on_reply| {
         let lent = local_calls::replace(cx.node(), due.ticket, None);
         let Some(message) = lent.and_then(|message| message.downcast::<A::Message>().ok()) else {
@@ -180,79 +203,95 @@ fn apply_local<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) -> Response
     })
 }
 
+/// Hashes a call, to tell a retry from another call with the same request ID.
+///
 /// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
 /// Frozen: stores have its results.
 pub(super) fn digest(Message { method, arguments }: &Message) -> u64 {
-    // Each argument is its name, its form and its value. `0xC0` is MessagePack's `nil`.
-    let (mut digest, mut rest) = (xxh3_64(method.as_bytes()), &**arguments);
+    const MESSAGEPACK_NIL: u8 = 0xC0;
+
+    let mut digest = xxh3_64(method.as_bytes());
+    let mut rest: &[u8] = arguments;
+    // Each argument is its name, its form and its value.
     while let Ok((argument, next)) = postcard::take_from_bytes::<(&str, Form, &[u8])>(rest) {
-        let is_none = matches!(argument, (_, NAMED_FORM, [0xC0]));
-        digest ^= if is_none { 0 } else { xxh3_64(&encode(&argument)) };
+        let is_none = matches!(argument, (_, NAMED_FORM, [MESSAGEPACK_NIL]));
+        if !is_none {
+            digest ^= xxh3_64(&encode(&argument));
+        }
         rest = next;
     }
     digest
 }
 
-/// Runs one turn, and returns its reply. A panic does not make the actor exit, so a poison message uses up no restarts.
+/// Decodes a stored message, runs its turn, and returns its reply.
 ///
-/// `receipt` gets the reply, and whether that is an `Err`.
+/// `receipt_for` gets the reply, and whether that is an `Err`. It returns what the commit records about the message.
 pub(super) fn apply<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
     Message { method, arguments }: &Message,
-    receipt: &mut dyn FnMut(Bytes, bool) -> Receipt,
+    receipt_for: &mut dyn FnMut(Bytes, bool) -> Receipt,
 ) -> Result<Bytes, Response> {
-    let node = cx.node();
-    let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
     if !A::METHOD_NAMES.contains(&method.as_str()) {
-        return Err(refused(&"the receiver has no such method"));
+        return Err(refused(method, &"the receiver has no such method"));
     }
-    let message = node.decode_with(|| A::decode_stored(method, arguments));
-    let message = message.map_err(|why| refused(&why))?;
-    run_turn(actor, cx, message, &mut None, receipt)
+
+    match cx.node().decode_with(|| A::decode_stored(method, arguments)) {
+        Ok(message) => run_turn(actor, cx, message, &mut None, receipt_for),
+        Err(why) => Err(refused(method, &why)),
+    }
 }
 
+/// Runs a handler, and commits it or rolls it back.
 fn run_turn<A: Durable>(
     actor: &mut A,
     cx: &mut Cx<A>,
     message: A::Message,
-    local: &mut Option<BoxedReply>,
-    receipt: &mut dyn FnMut(Bytes, bool) -> Receipt,
+    local_reply: &mut Option<BoxedReply>,
+    receipt_for: &mut dyn FnMut(Bytes, bool) -> Receipt,
 ) -> Result<Bytes, Response> {
     let node = cx.node().clone();
     let method = method_name::<A>(&message);
-    let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
     cx.note_method(&message);
 
+    // A panic does not make the actor exit, so a poison message uses up no restarts.
     let turn = HoldingEffects::begin();
     let mut is_err = false;
-    let reply = catch_handler(&node, A::NAME, || {
+    let handled = catch_handler(&node, A::NAME, || {
         encode_with(|out| {
-            is_err = actor.apply(message, cx, out, local)?;
+            is_err = actor.apply(message, cx, out, local_reply)?;
             Ok(())
         })
     });
-    let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
-    let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
-    decline_if(cx, A::IS_STRICT && is_err);
-    let receipt = reply.clone().and_then(|reply| match receipt(reply, is_err) {
-        // Nobody gets this reply, so the message must stay stored.
-        Receipt::Row(_) | Receipt::Mark(..) if A::IS_STRICT && is_err => {
-            Err(CallError::BadMessage("the handler has returned an error".to_owned()))
+    let is_declined = A::IS_STRICT && is_err;
+    decline_if(cx, is_declined);
+
+    let mut reply = Bytes::new();
+    let mut receipt = match handled {
+        Ok(Ok(encoded)) => {
+            reply = Bytes::from(encoded);
+            Ok(receipt_for(reply.clone(), is_err))
         }
-        receipt @ (Receipt::None
-        | Receipt::Reply
-        | Receipt::Row(_)
-        | Receipt::Mark(..)
-        | Receipt::Answer(_)) => Ok(receipt),
-    });
-    match end_turn(turn, actor, cx, true, receipt).and(reply) {
-        Ok(reply) => Ok(reply),
+        Ok(Err(why)) => Err(CallError::BadMessage(why)),
+        Err(panic) => Err(CallError::BadMessage(panic.to_string())),
+    };
+    if is_declined && matches!(receipt, Ok(Receipt::Row(_) | Receipt::Mark(..))) {
+        // Nobody gets the reply to a durable send, so the message must stay stored.
+        receipt = Err(CallError::BadMessage("the handler has returned an error".to_owned()));
+    }
+
+    let may_change = true;
+    match end_turn(turn, actor, cx, may_change, receipt) {
+        Ok(()) => Ok(reply),
         Err(CallError::Overloaded) if instance_of(cx).in_rows().is_some() => {
             Err(Response::BacklogFull)
         }
         Err(CallError::Overloaded) => Err(Response::Full),
-        Err(CallError::BadMessage(why)) => Err(refused(&why)),
-        Err(error) => Err(refused(&error)),
+        Err(CallError::BadMessage(why)) => Err(refused(method, &why)),
+        Err(error) => Err(refused(method, &error)),
     }
+}
+
+fn refused(method: &str, why: &dyn std::fmt::Display) -> Response {
+    Response::Refused(format!("`{method}`: {why}"))
 }

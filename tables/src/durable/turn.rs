@@ -10,8 +10,7 @@ use std::sync::Arc;
 
 use starlings_runtime::service::{Gate as _, HoldingEffects, Problem};
 use starlings_runtime::service::{encode_with, holds_effects, refuse_commit};
-use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, report_error};
-use tokio::sync::oneshot;
+use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, Target, report_error};
 
 use super::Durable;
 use super::in_memory::{CHANGES_BYTES_MAX, Receipt, Staged};
@@ -28,8 +27,11 @@ const LOG_TARGET: &str = "starlings_tables::saved::durable::turn";
 pub(super) struct Update {
     /// The state, if it has changed.
     pub(super) encoded: Option<Encoded>,
+    /// Whether the handler has called `clear_state`.
     pub(super) clears: bool,
+    /// Whether the handler has sent a message or changed a job.
     has_output: bool,
+    /// The changes of jobs and reminders.
     changes: Vec<Change>,
     pub(super) changes_bytes: usize,
 }
@@ -42,7 +44,7 @@ pub fn decline_if<A: Durable>(cx: &Cx<A>, is_err: bool) {
 }
 
 /// Commits a turn, or rolls it back. `receipt` is an error if the handler has failed. A handler that panics and does not get here has
-/// passed nothing to the writer.
+/// passed nothing to the writer. `may_change` is false if the handler cannot have changed the state, which then is not encoded.
 pub fn end_turn<A: Durable>(
     turn: HoldingEffects,
     actor: &mut A,
@@ -52,46 +54,77 @@ pub fn end_turn<A: Durable>(
 ) -> Result<(), CallError> {
     let mut effects = turn.finish();
     let instance = instance_of(cx);
-    let (mut staged, mut unknown) = {
-        let mut state = instance.state.lock();
-        (std::mem::take(&mut state.book().staged), state.book().unknown.clone())
-    };
-    let has_unknown = unknown.is_some();
+    let mut staged = std::mem::take(&mut instance.state.lock().book().staged);
     staged.has_effects = !effects.actions.is_empty();
-    let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
-    let is_declined = staged.is_declined;
+    let Staged { clears, is_declined, .. } = staged;
+    let has_caller = !matches!(receipt, Ok(Receipt::None));
 
-    let outcome = receipt.and_then(|receipt| {
-        if is_declined {
-            return instance.commit_turn(None, Staged::default(), receipt);
-        }
-        effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
-        let state = (may_change && !clears).then(|| instance.encode_fields(actor, &mut unknown));
-        instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
-    });
+    let outcome = match receipt {
+        Err(error) => Err(error),
+        // The `Err` is the reply, so a retry with the same request ID must get it too.
+        Ok(receipt) if is_declined => instance.commit_turn(None, Staged::default(), receipt),
+        Ok(receipt) => match effects.refusal.take() {
+            Some(why) => Err(CallError::BadMessage(why)),
+            None => commit_actor(&instance, actor, may_change, staged, receipt),
+        },
+    };
 
-    let is_undone = is_declined || outcome.is_err();
-    if has_unknown && !is_undone {
-        instance.state.lock().book().unknown = if clears { None } else { unknown };
+    let is_rolled_back = is_declined || outcome.is_err();
+    if clears || is_rolled_back {
+        restore_committed_state(&instance, actor, cx);
     }
-    if clears || is_undone {
-        let (bytes, form) = instance.state.lock().book().current().clone();
-        match cx.node().read_kept(&bytes, form) {
-            Ok(committed) => *actor = committed,
-            Err(why) => cx.stop(ExitReason::error(why)),
-        }
-    }
-
     if let Err(error) = &outcome {
         instance.report_rollback(A::NAME, error, has_caller);
     }
-    if is_undone {
+
+    if is_rolled_back {
         cx.undo_effects(effects);
     } else if !effects.actions.is_empty() {
-        let release = |()| effects.actions.into_iter().for_each(|action| action());
-        instance.hold(Box::new(move |stored| _ = stored.map(release)));
+        // Like replies, tasks and published events wait in the output gate until the commit is stored.
+        instance.hold(Box::new(move |stored| {
+            if stored.is_ok() {
+                for action in effects.actions {
+                    action();
+                }
+            }
+        }));
     }
     outcome
+}
+
+/// Encodes the actor, and commits it with what its handler has staged.
+fn commit_actor<A: Durable>(
+    instance: &Arc<Instance>,
+    actor: &A,
+    may_change: bool,
+    staged: Staged,
+    receipt: Receipt,
+) -> Result<(), CallError> {
+    // Encoding drops the unknown fields whose struct is gone. It works on a copy, because a rollback must keep them.
+    let mut unknown_fields = instance.state.lock().book().unknown.clone();
+    let had_unknown_fields = unknown_fields.is_some();
+
+    let mut encoded = None;
+    if staged.clears {
+        unknown_fields = None;
+    } else if may_change {
+        encoded = Some(instance.encode_fields(actor, &mut unknown_fields).map_err(call_error)?);
+    }
+    instance.commit_turn(encoded, staged, receipt)?;
+
+    if had_unknown_fields {
+        instance.state.lock().book().unknown = unknown_fields;
+    }
+    Ok(())
+}
+
+/// Replaces the actor by the state of its latest commit. After `clear_state`, that is its first state.
+fn restore_committed_state<A: Durable>(instance: &Instance, actor: &mut A, cx: &Cx<A>) {
+    let (bytes, form) = instance.state.lock().book().current().clone();
+    match cx.node().read_kept(&bytes, form) {
+        Ok(committed) => *actor = committed,
+        Err(why) => cx.stop(ExitReason::error(why)),
+    }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
@@ -106,71 +139,88 @@ pub(super) fn call_error(error: TableError) -> CallError {
 }
 
 impl State {
-    pub(super) fn add_turn(
-        &mut self,
-        Update { encoded, clears, has_output, changes, changes_bytes }: Update,
-    ) {
+    /// Adds a turn to the writer's open commit.
+    pub(super) fn add_turn(&mut self, update: Update) {
         let book = self.book();
-        // Messages and jobs may depend on the first state, which `init` need not return again.
-        let kept = || book.state.take().or_else(|| has_output.then(|| book.first.clone()));
-        book.state = encoded.or_else(kept).filter(|_| !clears);
+        if update.clears {
+            book.state = None;
+        } else if let Some(encoded) = update.encoded {
+            book.state = Some(encoded);
+        } else if book.state.is_none() && update.has_output {
+            // Messages and jobs may depend on the first state, which `init` need not return again.
+            book.state = Some(book.first.clone());
+        }
 
-        self.add_changes(changes, changes_bytes);
+        self.add_changes(update.changes, update.changes_bytes);
         self.count_cast();
     }
 
     /// Asks for a commit, whose jobs and rows have this many further bytes.
     pub(super) fn add_changes(&mut self, changes: Vec<Change>, bytes: usize) {
-        let unstored = if self.is_all_stored() { 0 } else { self.book().changes_bytes };
-        self.book().changes_bytes = unstored + bytes;
+        if self.is_all_stored() {
+            self.book().changes_bytes = 0;
+        }
+        self.book().changes_bytes += bytes;
         self.add_persisted(None, changes);
     }
 }
 
 impl Instance {
-    /// `encoded` is the state, unless the handler cannot have changed it.
+    /// Passes a turn to the writer, unless it has nothing to store. `encoded` is the state, unless the handler cannot have changed it.
     pub(super) fn commit_turn(
         self: &Arc<Self>,
-        encoded: Option<Encoded>,
-        Staged { sends, mut changes, changes_bytes, clears, ending, has_effects, .. }: Staged,
+        mut encoded: Option<Encoded>,
+        staged: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
+        let Staged { sends, mut changes, changes_bytes, clears, ending, has_effects, .. } = staged;
+
+        let mut state = self.state.lock();
+        let book = state.book();
+        if encoded.as_ref() == Some(book.current()) {
+            encoded = None;
+        }
+        let changes_state = encoded.is_some() || (clears && book.state.is_some());
+        drop(state);
+
         let has_output = !sends.is_empty() || !changes.is_empty();
-        let (encoded, is_cleared) = {
-            let mut state = self.state.lock();
-            let book = state.book();
-            (encoded.filter(|it| it != book.current()), clears && book.state.is_some())
-        };
-        let has_receipt =
-            !matches!(receipt, Receipt::None | Receipt::Reply) || (has_effects && ending.is_some());
-        if encoded.is_none() && !is_cleared && !has_output && !has_receipt {
+        let has_receipt = !matches!(receipt, Receipt::None | Receipt::Reply);
+        let must_end_reminder = has_effects && ending.is_some();
+        if !changes_state && !has_output && !has_receipt && !must_end_reminder {
             return Ok(());
         }
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
 
-        let is_from_outside =
-            matches!(receipt, Receipt::Reply | Receipt::Answer(_)) && ending.is_none();
+        let is_call = matches!(receipt, Receipt::Reply | Receipt::Answer(_));
+        let is_reminder = ending.is_some();
         changes.extend(ending);
         let update = Update { encoded, clears, has_output, changes, changes_bytes };
         let Some(in_rows) = self.in_rows() else {
             return self.commit_embedded(update, sends, receipt);
         };
-        if is_from_outside {
+
+        // Only calls from outside are refused. If stored messages waited for room, two full inboxes could block each other.
+        if is_call && !is_reminder {
             self.check_backlogs(&in_rows, &sends)?;
         }
         self.commit_rows(&in_rows, update, sends, receipt)
     }
 
     fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
-        let node = self.tables.node();
-        let mut casts = Casts::default();
-        self.state.lock().cast.take().into_iter().for_each(|method| casts.add(method, 1));
         let is_full = *error == CallError::Overloaded;
         let why =
             if is_full { "too many messages are waiting".to_owned() } else { error.to_string() };
+
+        let mut casts = Casts::default();
+        if let Some(method) = self.state.lock().cast.take() {
+            casts.add(method, 1);
+        }
         self.report_lost_casts(&casts, &why);
+
+        // A caller that gets `Overloaded` is under backpressure, which is counted but not logged.
+        let node = self.tables.node();
         let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
         report_error!(node, problem, is_logged: !(is_full && has_caller), "a handler of a durable actor was rolled back",
             target: LOG_TARGET, node = %node.name(), pid = %self.pid, kind = actor, error = %why);
@@ -181,6 +231,7 @@ pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
 }
 
+/// Like [`instance_of`], but panics outside a handler.
 pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     assert!(
         holds_effects(),
@@ -201,9 +252,10 @@ pub fn add_change<A: Durable>(
     if let Err(error) = instance.tables.rehearse(&change) {
         return refuse_commit(&error);
     }
+
     let mut state = instance.state.lock();
     let staged = &mut state.book().staged;
-    staged.changes.push(Change { apply: Box::new(change), caller: oneshot::channel().0 });
+    staged.changes.push(Change::without_caller(Box::new(change)));
     staged.changes_bytes += bytes;
 }
 
@@ -217,19 +269,25 @@ pub struct Sending<'a, B> {
 
 impl<'a, B: Durable> Sending<'a, B> {
     pub(super) fn new<A: Durable>(cx: &'a Cx<A>, to: &Ref<B>) -> Self {
-        let to = (**to).as_ref().address::<B>();
-        let to = to.map(|(namespace, key)| Address { actor: B::NAME.to_owned(), namespace, key });
+        let target: &Target = (**to).as_ref();
+        let to = target.address::<B>().map(|(namespace, key)| Address {
+            actor: B::NAME.to_owned(),
+            namespace,
+            key,
+        });
         Self { instance: in_handler(cx), to, receiver: PhantomData }
     }
 
     /// Adds a message to the turn.
     pub fn push(&self, message: &B::Message) {
-        match (&self.to, encode_message::<B>(self.instance.tables.node(), message)) {
-            (Ok(to), Ok(message)) => {
-                self.instance.state.lock().book().staged.sends.push((to.clone(), message));
-            }
-            (Err(error), _) => refuse_commit(error),
-            (_, Err(why)) => refuse_commit(&why),
+        let to = match &self.to {
+            Ok(to) => to.clone(),
+            Err(error) => return refuse_commit(error),
+        };
+
+        match encode_message::<B>(self.instance.tables.node(), message) {
+            Ok(message) => self.instance.state.lock().book().staged.sends.push((to, message)),
+            Err(why) => refuse_commit(&why),
         }
     }
 }
@@ -244,10 +302,9 @@ pub(super) fn encode_message<A: Durable>(
     message: &A::Message,
 ) -> Result<Message, String> {
     let method = method_name::<A>(message);
-    let checked =
-        |bytes: Vec<u8>| node.decode_with(|| A::decode_stored(method, &bytes)).map(|_| bytes);
-    let arguments = encode_with(|out| A::encode_stored(message, out)).and_then(checked);
-    let arguments =
-        arguments.map_err(|why| format!("the arguments of `{method}` cannot be stored: {why}"))?;
+    let cannot_store = |why: String| format!("the arguments of `{method}` cannot be stored: {why}");
+
+    let arguments = encode_with(|out| A::encode_stored(message, out)).map_err(cannot_store)?;
+    node.decode_with(|| A::decode_stored(method, &arguments)).map_err(cannot_store)?;
     Ok(Message { method: method.to_owned(), arguments: arguments.into() })
 }

@@ -51,7 +51,7 @@ impl Instance {
     /// The caller borrows the actor's context mutably, so no later save can be queued before this returns.
     pub(crate) async fn transaction(&self, body: Body<'_>) -> Result<(), TableError> {
         self.flushed().await;
-        let _turn = self.turn.lock().await;
+        let _writing = self.write_lock.lock().await;
         self.state.lock().check_not_failed()?;
         // The size is not known before the closure has run. The node's write window still limits the bytes.
         let permit = WritePermit::wait(&self.tables, &self.pid, 0).await;

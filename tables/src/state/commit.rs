@@ -6,6 +6,7 @@ use crate::error::TableError;
 use crate::store::RowChange;
 use crate::transaction::{Encoded, Tx};
 
+/// Receives the outcome of a write.
 pub(super) type Caller = oneshot::Sender<Result<(), TableError>>;
 
 /// Makes a change within a transaction. It may run several times.
@@ -22,6 +23,7 @@ pub(crate) struct Change {
     pub(crate) caller: Caller,
 }
 
+/// The writes that are stored in one transaction.
 #[derive(Default)]
 pub(super) struct Commit {
     pub(crate) state: Option<StateWrite>,
@@ -40,7 +42,22 @@ pub(super) struct Commit {
 
 /// Counts casts by their methods.
 #[derive(Default)]
-pub(crate) struct Casts(Vec<(&'static str, u64)>);
+pub(crate) struct Casts {
+    counts: Vec<CastCount>,
+}
+
+struct CastCount {
+    method: &'static str,
+    count: u64,
+}
+
+impl Change {
+    /// A change whose outcome nobody awaits.
+    pub(crate) fn without_caller(apply: Apply) -> Self {
+        let (caller, _outcome) = oneshot::channel();
+        Self { apply, caller }
+    }
+}
 
 impl Commit {
     pub(crate) const fn is_empty(&self) -> bool {
@@ -65,10 +82,15 @@ impl Commit {
     /// Makes this commit stand for a later one too.
     pub(super) fn append(&mut self, later: Self) {
         let Self { state, callers, changes, rows, persisted, casts, is_in_doubt } = later;
-        self.state = state.or_else(|| self.state.take());
+
+        // Only the newest state is written, but all callers get the outcome.
+        if state.is_some() {
+            self.state = state;
+        }
         for caller in callers {
             self.add_caller(caller);
         }
+
         self.changes.extend(changes);
         self.rows.extend(rows);
         self.persisted = self.persisted.max(persisted);
@@ -89,6 +111,7 @@ impl Commit {
         if first.state.is_none() && !changes.is_empty() {
             first.changes.push(changes.remove(0));
         }
+
         *self = Self { changes, is_in_doubt, ..Self::default() };
         first
     }
@@ -96,20 +119,20 @@ impl Commit {
 
 impl Casts {
     pub(crate) fn add(&mut self, method: &'static str, count: u64) {
-        match self.0.iter_mut().find(|(known, _)| *known == method) {
-            Some((_, total)) => *total += count,
-            None => self.0.push((method, count)),
+        match self.counts.iter_mut().find(|known| known.method == method) {
+            Some(known) => known.count += count,
+            None => self.counts.push(CastCount { method, count }),
         }
     }
 
     pub(super) fn append(&mut self, other: Self) {
-        for (method, count) in other.0 {
+        for CastCount { method, count } in other.counts {
             self.add(method, count);
         }
     }
 
     /// The method of each cast.
     pub(super) fn methods(&self) -> impl Iterator<Item = &'static str> {
-        self.0.iter().flat_map(|&(method, count)| (0..count).map(move |_| method))
+        self.counts.iter().flat_map(|&CastCount { method, count }| (0..count).map(move |_| method))
     }
 }

@@ -69,7 +69,7 @@ struct Inner {
     side: Side,
     /// The role that the node has last acted on.
     role: Role,
-    /// Whether [`Custody::leave`] has had its turn.
+    /// Whether [`Custody::leave`] has run.
     has_left: bool,
 }
 

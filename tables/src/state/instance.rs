@@ -44,7 +44,7 @@ pub(crate) struct Instance {
     /// Notified when a check or a write has finished, when the writer task exits, and when a full output gate has room again.
     pub(crate) changed: Notify,
     /// Held during each takeover and commit, so that the instance has one in flight.
-    pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) write_lock: tokio::sync::Mutex<()>,
 }
 
 /// What an instance needs to know of its actor.
@@ -103,11 +103,15 @@ impl State {
         outcome: &mut Result<(), TableError>,
     ) {
         self.note_error(outcome.as_ref().err());
-        match (write, outcome) {
-            (None, _) => {}
-            (Some(write), Ok(())) => self.note_stored(matches!(write, StateWrite::Save(_))),
-            (Some(write), Err(error)) => {
-                self.has_removed_state &= !matches!(write, StateWrite::Remove);
+        let Some(write) = write else { return };
+
+        let is_save = matches!(write, StateWrite::Save(_));
+        match outcome {
+            Ok(()) => self.note_stored(is_save),
+            Err(error) => {
+                if !is_save {
+                    self.has_removed_state = false;
+                }
                 self.note_doubt(error);
             }
         }
@@ -118,17 +122,24 @@ impl State {
         self.doubt = None;
     }
 
+    /// Notes that a write has failed, if it may have been applied nevertheless.
     pub(super) fn note_doubt(&mut self, error: &mut TableError) {
-        if !error.is_retry_safe() {
-            let doubt = self.doubt.insert(Doubt::default());
-            if let TableError::Unknown(write) = error {
-                write.is_settled = Some(Arc::clone(doubt));
-            }
+        if error.is_retry_safe() {
+            return;
+        }
+
+        let doubt = self.doubt.insert(Doubt::default());
+        if let TableError::Unknown(write) = error {
+            write.is_settled = Some(Arc::clone(doubt));
         }
     }
 
+    /// Remembers whether the latest operation has failed because of an outage.
     pub(crate) fn note_error(&mut self, error: Option<&TableError>) {
-        self.outage = error.filter(|it| is_outage(it)).map(|it| Box::new(no_store(it)));
+        self.outage = match error {
+            Some(error) if is_outage(error) => Some(Box::new(no_store(error))),
+            Some(_) | None => None,
+        };
     }
 }
 
@@ -149,11 +160,12 @@ pub(super) fn no_store(why: &dyn Display) -> ExitReason {
 }
 
 impl Instance {
-    /// The instance that has this context.
+    /// Returns the instance that has this context. The first call creates it, and makes it the actor's gate.
     pub(crate) fn of<A: Actor>(cx: &Cx<A>) -> Result<Arc<Self>, TableError> {
         if let Some(instance) = cx.gate() {
             return Ok(instance);
         }
+
         let traits = Traits {
             holds_all_replies: cx.can_hold_all_replies(),
             will_be_restarted: cx.will_be_restarted(),
@@ -170,6 +182,7 @@ impl Instance {
         if !A::IS_DURABLE {
             return Self::of(cx);
         }
+
         let why = "a durable actor must not load or save its state itself: change `self`, or call `clear_state`";
         refuse_commit(&why);
         Err(TableError::BadValue(why.to_owned()))
@@ -184,15 +197,21 @@ impl Instance {
         let (kind, key) = name.ok_or(TableError::NoSuccessor)?;
         check_sizes(&row_key(&kind, &key), None)?;
         let key = StateKey { kind, key };
+
         let tables = Tables::of(node);
         look_for_stores(&tables);
         let record = record_of(&tables, &key, pid)?;
-        let custody = (node.has_transport() && traits.is_on_a_host)
-            .then(|| Custody::of(node, SavedType::of(&key)));
+        let custody = if node.has_transport() && traits.is_on_a_host {
+            Some(Custody::of(node, SavedType::of(&key)))
+        } else {
+            None
+        };
+
         let mut state = State::default();
         if traits.requires_confirmation || traits.is_durable {
             state.ownership.set_max_staleness(STALENESS_DEFAULT);
         }
+
         Ok(Arc::new(Self {
             tables,
             pid: pid.clone(),
@@ -202,7 +221,7 @@ impl Instance {
             traits,
             state: Mutex::new(state),
             changed: Notify::new(),
-            turn: tokio::sync::Mutex::default(),
+            write_lock: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -211,6 +230,7 @@ impl Instance {
         self.custody.as_ref()?.exclusion()
     }
 
+    /// Adds the actor's kind and key to an error.
     pub(super) fn about(&self, error: TableError) -> TableError {
         error.about(|| state_text(&row_key(&self.key.kind, &self.key.key)))
     }
@@ -230,10 +250,12 @@ impl Instance {
 
     /// Encodes a state for its row, so that it can be read as one of the types that the actor loads.
     pub(crate) fn encode<T: Serialize + ?Sized>(&self, state: &T) -> Result<Encoded, TableError> {
-        let readers: Vec<_> = self.state.lock().loaded_types.iter().map(|it| it.reader).collect();
+        let readers: Vec<_> =
+            self.state.lock().loaded_types.iter().map(|loaded| loaded.reader).collect();
         if readers.is_empty() {
             return Err(TableError::NotTakenOver);
         }
+
         let encoded = self.tables.encode_value(state, &readers);
         encoded.map_err(|error| self.about(error))
     }
@@ -244,16 +266,21 @@ impl Instance {
         &self,
         state: &T,
     ) -> Result<Encoded, TableError> {
-        let about = |error| self.about(error);
-        if self.state.lock().loaded_types.iter().any(|it| it.name == type_name::<T>()) {
-            return self.tables.encode_value(state, &[ReadBack::unchanged::<T>()]).map_err(about);
+        let is_loaded_type =
+            self.state.lock().loaded_types.iter().any(|loaded| loaded.name == type_name::<T>());
+        if is_loaded_type {
+            let encoded = self.tables.encode_value(state, &[ReadBack::unchanged::<T>()]);
+            return encoded.map_err(|error| self.about(error));
         }
+
         let encoded = self.encode(state)?;
+        // The list is copied, because the program's `Deserialize` must not run under the lock.
         let types = self.state.lock().loaded_types.clone();
-        if types.iter().any(|it| (it.decodes)(self.tables.node(), &encoded)) {
+        if types.iter().any(|loaded| (loaded.decodes)(self.tables.node(), &encoded)) {
             return Ok(encoded);
         }
-        Err(about(TableError::BadValue(format!(
+
+        Err(self.about(TableError::BadValue(format!(
             "the value could not be read back: `{}` must be a type that the actor passes to `saved`",
             type_name::<T>()
         ))))
@@ -267,6 +294,7 @@ impl Instance {
     /// Waits until a condition on the state holds.
     pub(crate) async fn until(&self, holds: impl Fn(&State) -> bool) {
         loop {
+            // Registered before the check, so that no notification is missed.
             let mut changed = pin!(self.changed.notified());
             changed.as_mut().enable();
             if holds(&self.state.lock()) {

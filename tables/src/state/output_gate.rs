@@ -97,14 +97,19 @@ impl<R> Output<R> {
     pub(super) fn take_ready(&mut self) -> Option<(R, Result<(), ExitReason>)> {
         let outcome = self.held.front().and_then(|(number, _)| self.outcome_of(*number));
         self.is_releasing = outcome.is_some();
-        outcome.and_then(|outcome| Some((self.held.pop_front()?.1, outcome)))
+        let outcome = outcome?;
+
+        let (_, reply) = self.held.pop_front()?;
+        Some((reply, outcome))
     }
 
     fn outcome_of(&self, number: u64) -> Option<Result<(), ExitReason>> {
-        match &self.failure {
-            Some(failure) if failure.first <= number => Some(Err(failure.reason.clone())),
-            Some(_) | None => self.is_durable(number).then_some(Ok(())),
+        if let Some(failure) = &self.failure
+            && failure.first <= number
+        {
+            return Some(Err(failure.reason.clone()));
         }
+        if self.is_durable(number) { Some(Ok(())) } else { None }
     }
 }
 

@@ -46,7 +46,7 @@ impl Instance {
     /// Returns whether there is a state, which is then the last one that was passed to `decode`.
     async fn take_over_with(&self, decode: Decode<'_>) -> Result<bool, TableError> {
         self.flushed().await;
-        let _turn = self.turn.lock().await;
+        let _writing = self.write_lock.lock().await;
         if let Some(custody) = &self.custody {
             custody.admit(&self.tables, &self.pid).await?;
         }
@@ -79,7 +79,7 @@ impl Instance {
     }
 
     async fn remove_if_empty(&self) -> Result<(), TableError> {
-        let _turn = self.turn.lock().await;
+        let _writing = self.write_lock.lock().await;
         let has_state = self.state.lock().has_stored_state;
         if !self.record.may_be_empty(has_state) {
             return Ok(());

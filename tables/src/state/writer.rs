@@ -1,7 +1,8 @@
 //! The writer of one instance. What the actor writes until it next yields is one [`Commit`]. One commit is in flight and one
 //! waits; a newer one is merged into the waiting one.
 //!
-//! A task runs while there are commits, so a save makes progress whether or not its future is polled.
+//! A commit is *open* while the actor adds to it, is *sealed* when the actor yields, and then *waits* for the task.
+//! That task runs while there are commits, so a save makes progress whether or not its future is polled.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -33,12 +34,21 @@ pub(super) struct Writer {
     open: Commit,
     /// Whether a future of `open` has been polled.
     is_awaited: bool,
+    /// The sealed commits, merged into one.
     waiting: Commit,
     /// A commit with rows that must be tried again. It may have been applied, so it is repeated unchanged, before `waiting`.
     repeated: Option<Box<Commit>>,
     /// The casts of the commits that have been tried.
     tried_casts: Casts,
+    /// Whether the writer's task is running.
     is_running: bool,
+}
+
+/// When the writer's task makes its next write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextWrite {
+    AtOnce,
+    AfterPause,
 }
 
 impl Writer {
@@ -50,6 +60,7 @@ impl Writer {
         self.open.changes.len() + self.waiting.changes.len() < CHANGES_MAX
     }
 
+    /// Queues a commit for another attempt, ahead of the later ones.
     fn put_back(&mut self, mut commit: Commit) {
         if commit.rows.is_empty() {
             commit.append(std::mem::take(&mut self.waiting));
@@ -57,6 +68,15 @@ impl Writer {
         } else {
             self.repeated = Some(Box::new(commit));
         }
+    }
+
+    /// Returns whether the caller is the first to await the open commit.
+    const fn begin_awaiting(&mut self) -> bool {
+        if self.open.is_empty() || self.is_awaited {
+            return false;
+        }
+        self.is_awaited = true;
+        true
     }
 
     /// Takes all that has not been stored.
@@ -71,10 +91,13 @@ impl Writer {
 impl State {
     /// Refuses the writes that follow a failed `persist`, since they may depend on the state that was lost.
     pub(super) fn check_not_failed(&self) -> Result<(), TableError> {
-        match (self.output.has_failed(), self.ownership.role()) {
-            (false, _) => Ok(()),
-            (true, Role::Replaced) => Err(TableError::Replaced),
-            (true, Role::Unclaimed | Role::Owner) => Err(TableError::PersistFailed),
+        if !self.output.has_failed() {
+            return Ok(());
+        }
+
+        match self.ownership.role() {
+            Role::Replaced => Err(TableError::Replaced),
+            Role::Unclaimed | Role::Owner => Err(TableError::PersistFailed),
         }
     }
 
@@ -92,6 +115,7 @@ impl State {
         self.writer.open.rows.extend(rows);
     }
 
+    /// Takes the commit that must be written next.
     fn take_commit(&mut self) -> Commit {
         let Self { writer, durable, .. } = self;
         if let Some(commit) = writer.repeated.take() {
@@ -168,25 +192,16 @@ impl Instance {
         self: Arc<Self>,
         outcome: oneshot::Receiver<Result<(), TableError>>,
     ) -> Result<(), TableError> {
-        let is_first = {
-            let writer = &mut self.state.lock().writer;
-            !writer.open.is_empty() && !std::mem::replace(&mut writer.is_awaited, true)
-        };
+        let is_first = self.state.lock().writer.begin_awaiting();
         if is_first {
-            let mut is_woken = false;
-            poll_fn(|task| {
-                if std::mem::replace(&mut is_woken, true) {
-                    return Poll::Ready(());
-                }
-                task.waker().wake_by_ref();
-                Poll::Pending
-            })
-            .await;
+            yield_once().await;
             self.seal();
         }
+
         outcome.await.unwrap_or(Err(TableError::Forgotten))
     }
 
+    /// Runs `add` under the instance's lock, and has the open commit sealed when the actor next yields.
     pub(crate) fn add_to_commit(
         self: &Arc<Self>,
         add: impl FnOnce(&mut State) -> Result<(), TableError>,
@@ -196,6 +211,7 @@ impl Instance {
         let is_new = state.writer.open.is_empty();
         add(&mut state)?;
         drop(state);
+
         if is_new {
             let this = Arc::clone(self);
             after_yield(&self.pid, Box::new(|| this.seal()));
@@ -203,6 +219,7 @@ impl Instance {
         Ok(())
     }
 
+    /// Passes the open commit to the writer's task, and starts that task if necessary.
     fn seal(self: Arc<Self>) {
         let mut state = self.state.lock();
         let Writer { open, is_awaited, waiting, is_running, .. } = &mut state.writer;
@@ -210,9 +227,11 @@ impl Instance {
         if open.is_empty() {
             return;
         }
+
         waiting.append(std::mem::take(open));
         let was_running = std::mem::replace(is_running, true);
         drop(state);
+
         if !was_running {
             self.tables.node().run(Arc::clone(&self).drive_writer());
         }
@@ -228,77 +247,102 @@ impl Instance {
 impl Instance {
     async fn drive_writer(self: Arc<Self>) {
         let timing = self.tables.node().timing("save");
-        while let Some(bytes) = self.bytes_to_write() {
-            let _turn = self.turn.lock().await;
+        while let Some(bytes) = self.next_size_or_stop() {
+            let _writing = self.write_lock.lock().await;
             let sample = timing.sample();
             let permit = WritePermit::wait(&self.tables, &self.pid, bytes).await;
+
             // Taken only here, so that commits are also merged during the wait for a permit.
-            let mut commit = self.state.lock().take_commit();
-            let must_pause = match permit {
+            let commit = self.state.lock().take_commit();
+            let next_write = match permit {
                 Ok(permit) => self.write_all(&permit, commit, &timing).await,
-                Err(error) => self.finish(&mut commit, Err(error), &timing),
+                Err(error) => self.finish(commit, Err(error), &timing),
             };
+
             if let Some(sample) = sample {
                 sample.finish();
             }
             self.changed.notify_waiters();
-            if must_pause {
+            if next_write == NextWrite::AfterPause {
                 sleep(HEARTBEAT).await;
             }
         }
         self.changed.notify_waiters();
     }
 
-    /// The size of the waiting commit. If there is none, the writer has stopped running.
-    fn bytes_to_write(&self) -> Option<usize> {
+    /// Returns the size of the next commit. If there is none, marks the task as stopped, under the same lock.
+    fn next_size_or_stop(&self) -> Option<usize> {
         let State { writer, durable, .. } = &mut *self.state.lock();
-        writer.is_running = !writer.waiting.is_empty() || writer.repeated.is_some();
-        let bytes = durable.as_ref().map_or(0, |book| book.bytes()).max(writer.waiting.bytes());
-        writer.is_running.then_some(bytes)
+        if writer.waiting.is_empty() && writer.repeated.is_none() {
+            writer.is_running = false;
+            return None;
+        }
+
+        match durable {
+            Some(book) => Some(book.bytes().max(writer.waiting.bytes())),
+            None => Some(writer.waiting.bytes()),
+        }
     }
 
     /// Writes a commit as a whole. If the store refuses its content, as it does a reminder for a full queue or for another
     /// store, writes each part separately, so that only the refused one fails. The commit of a durable actor is never split.
-    /// Returns the same as [`Instance::finish`].
-    async fn write_all(&self, permit: &WritePermit, mut commit: Commit, timing: &Timing) -> bool {
+    async fn write_all(
+        &self,
+        permit: &WritePermit,
+        mut commit: Commit,
+        timing: &Timing,
+    ) -> NextWrite {
         let outcome = self.write(permit, &commit).await;
-        let is_refused =
-            |error: &TableError| !is_outage(error) && !matches!(error, TableError::Replaced);
+        let is_content_refused = match &outcome {
+            Ok(()) | Err(TableError::Replaced) => false,
+            Err(error) => !is_outage(error),
+        };
         let may_split = commit.is_compound() && !self.traits.is_durable;
-        if !(may_split && outcome.as_ref().is_err_and(is_refused)) {
-            return self.finish(&mut commit, outcome, timing);
+        if !is_content_refused || !may_split {
+            return self.finish(commit, outcome, timing);
         }
+
         while !commit.is_empty() {
             let mut part = commit.take_first_part();
             let outcome = self.write(permit, &part).await;
-            if outcome.as_ref().is_err_and(|error| part.state.is_some() || is_outage(error)) {
+            if let Err(error) = &outcome
+                && (part.state.is_some() || is_outage(error))
+            {
+                // The rest shares this outcome: it may depend on the state, and an outage would fail it too.
                 part.append(commit);
-                return self.finish(&mut part, outcome, timing);
+                return self.finish(part, outcome, timing);
             }
-            self.finish(&mut part, outcome, timing);
+            self.finish(part, outcome, timing);
         }
-        false
+        NextWrite::AtOnce
     }
 
     async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
-        let mut body = |tx: &mut Tx<'_>| {
-            if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.persisted) {
-                return Ok(());
-            }
-
-            tx.change_rows(&commit.rows)?;
-            match &commit.state {
-                Some(StateWrite::Save(state)) => self.record.set_state(tx, Some(state)),
-                Some(StateWrite::Remove) if self.traits.is_durable => self.record.clear_state(tx),
-                Some(StateWrite::Remove) => self.record.set_state(tx, None),
-                None => {}
-            }
-            commit.changes.iter().try_for_each(|change| (change.apply)(tx))
-        };
+        let mut body = |tx: &mut Tx<'_>| self.apply_commit(tx, commit);
         if self.traits.is_durable {
             return Box::pin(self.commit_with_marker(permit, &mut body)).await;
         }
         self.commit_as_owner(permit, &mut body).await
+    }
+
+    /// The body of a commit's transaction. It may run several times.
+    fn apply_commit(&self, tx: &mut Tx<'_>, commit: &Commit) -> Result<(), TableError> {
+        // An earlier attempt may have been applied, and its messages must not be appended twice.
+        if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.persisted) {
+            return Ok(());
+        }
+
+        tx.change_rows(&commit.rows)?;
+        match &commit.state {
+            Some(StateWrite::Save(state)) => self.record.set_state(tx, Some(state)),
+            Some(StateWrite::Remove) if self.traits.is_durable => self.record.clear_state(tx),
+            Some(StateWrite::Remove) => self.record.set_state(tx, None),
+            None => {}
+        }
+        for change in &commit.changes {
+            (change.apply)(tx)?;
+        }
+        Ok(())
     }
 
     /// Runs a commit that is fenced by the record's owner, and tells the input gate what its outcome shows.
@@ -313,6 +357,7 @@ impl Instance {
             Role::Unclaimed => return Err(TableError::NotTakenOver),
             Role::Replaced => return Err(TableError::Replaced),
         }
+
         let sent_at = self.now();
         let outcome = permit.run(self.record.commit(body)).await;
         match &outcome {
@@ -326,14 +371,13 @@ impl Instance {
         outcome
     }
 
-    /// Answers those who wait for a commit, or queues it again. Returns whether the next attempt must wait.
+    /// Answers those who wait for a commit, or queues it again.
     fn finish(
         &self,
-        commit: &mut Commit,
-        outcome: Result<(), TableError>,
+        mut commit: Commit,
+        mut outcome: Result<(), TableError>,
         timing: &Timing,
-    ) -> bool {
-        let mut commit = std::mem::take(commit);
+    ) -> NextWrite {
         if let Err(error) = &outcome {
             if commit.state.is_some() {
                 self.report_failed_save(timing, error);
@@ -341,25 +385,30 @@ impl Instance {
             if self.must_retry(commit.persisted, error) {
                 commit.is_in_doubt |= !error.is_retry_safe();
                 self.state.lock().writer.put_back(commit);
-                // These can fail at once.
-                return matches!(error, TableError::Database(_) | TableError::Overloaded)
-                    || matches!(error, TableError::NoQuorum(NoQuorumCause::DiskFull(_)));
+                return retry_after(error);
             }
         }
+
         self.finish_persists(commit.persisted, &outcome);
-        let mut outcome =
-            outcome.map_err(|error| if commit.is_in_doubt { TableError::Forgotten } else { error });
+        if outcome.is_err() && commit.is_in_doubt {
+            // An earlier attempt may have been applied, whatever this error says.
+            outcome = Err(TableError::Forgotten);
+        }
         self.state.lock().note_outcome(commit.state.as_ref(), &mut outcome);
         self.answer(commit, outcome);
-        false
+        NextWrite::AtOnce
     }
 
     /// A persisted state outlasts an outage, because it may reflect casts, whose senders cannot learn of its loss.
     fn must_retry(&self, persisted: u64, error: &TableError) -> bool {
-        (is_outage(error) || matches!(error, TableError::Contended | TableError::Database(_)))
-            && !self.state.lock().output.is_durable(persisted)
-            && !self.tables.node().is_closing()
-            && self.exclusion().is_none()
+        let is_temporary =
+            is_outage(error) || matches!(error, TableError::Contended | TableError::Database(_));
+        if !is_temporary {
+            return false;
+        }
+
+        let has_persisted_state = !self.state.lock().output.is_durable(persisted);
+        has_persisted_state && !self.tables.node().is_closing() && self.exclusion().is_none()
     }
 
     /// Tells the output gate the outcome of a write. If a persisted state is lost, all later writes are given up too.
@@ -367,6 +416,7 @@ impl Instance {
         if self.state.lock().output.is_durable(persisted) {
             return;
         }
+
         match outcome {
             Ok(()) => {
                 let mut state = self.state.lock();
@@ -380,6 +430,7 @@ impl Instance {
                 let unstored = state.writer.take_unstored();
                 let refusal = state.check_not_failed();
                 drop(state);
+
                 self.report_lost_casts(&unstored.casts, error);
                 self.answer(unstored, refusal);
             }
@@ -398,18 +449,24 @@ impl Instance {
         }
     }
 
-    /// The newest save gets the original error, or else the newest change.
+    /// Sends the outcome to all callers. An error cannot be cloned, so the newest save gets the original, or else the newest change.
     fn answer(&self, commit: Commit, outcome: Result<(), TableError>) {
         let is_save = !commit.callers.is_empty();
-        let mut callers: Vec<Caller> = commit.changes.into_iter().map(|it| it.caller).collect();
+        let mut callers: Vec<Caller> =
+            commit.changes.into_iter().map(|change| change.caller).collect();
         callers.extend(commit.callers);
-        let newest = callers.pop();
+
+        let Some(newest) = callers.pop() else { return };
         for caller in callers {
-            let _ = caller.send(outcome.as_ref().copied().map_err(|error| self.copy_of(error)));
+            let copy = match &outcome {
+                Ok(()) => Ok(()),
+                Err(error) => Err(self.copy_of(error)),
+            };
+            let _ = caller.send(copy);
         }
-        if let Some(Err(Err(error))) = newest.map(|caller| caller.send(outcome))
-            && is_save
-        {
+
+        let Err(unreceived) = newest.send(outcome) else { return };
+        if is_save && let Err(error) = unreceived {
             tracing::warn!(target: LOG_TARGET, node = %self.tables.node().name(), pid = %self.pid, %error,
                 "saving an actor's state failed, and the actor will not notice because it did not await `save`");
         }
@@ -442,4 +499,29 @@ pub(super) const fn is_outage(error: &TableError) -> bool {
             | TableError::Forgotten
             | TableError::Overloaded
     )
+}
+
+/// Returns `Pending` once. Unlike tokio's `yield_now`, it wakes its task at once, so it also works in a handler that blocks on it.
+fn yield_once() -> impl Future<Output = ()> {
+    let mut has_yielded = false;
+    poll_fn(move |task| {
+        if has_yielded {
+            return Poll::Ready(());
+        }
+
+        has_yielded = true;
+        task.waker().wake_by_ref();
+        Poll::Pending
+    })
+}
+
+/// Some errors can occur without any wait, so a retry without a pause would spin.
+const fn retry_after(error: &TableError) -> NextWrite {
+    let can_fail_at_once = matches!(
+        error,
+        TableError::Database(_)
+            | TableError::Overloaded
+            | TableError::NoQuorum(NoQuorumCause::DiskFull(_))
+    );
+    if can_fail_at_once { NextWrite::AfterPause } else { NextWrite::AtOnce }
 }
