@@ -164,6 +164,12 @@ impl QueueRows {
         self.set_status(tx, id, Some(status), None)
     }
 
+    /// Whether a job was replaced, or is a reminder that a node without `Reminders` has cancelled by removing its key.
+    fn has_lost_key(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
+        let Some(key) = self.options(tx, id)?.key else { return Ok(false) };
+        Ok(self.holder(tx, &key)? != Some(id))
+    }
+
     /// Frees the key of a job, unless another job has taken it.
     fn release_key(&self, tx: &mut Tx<'_>, id: JobId, options: &Options) -> Result<(), TableError> {
         match &options.key {

@@ -7,7 +7,7 @@ use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::tree::Item as _;
 use starlings_tables::store::Store;
-use starlings_tables::{ReservedSnapshot, TableError, Tables};
+use starlings_tables::{ReservedSnapshot, TableError, Tables, Tx};
 
 use super::planning::queue_names;
 use super::{FORMAT, QueueRows, decode, missing_spec, peek};
@@ -74,10 +74,7 @@ pub(crate) async fn check_queue_moved(
         return Ok(());
     }
     let rows = QueueRows::new(queue);
-    let latest = tables.transaction(|tx| rows.statuses.last(tx, SEARCHED_MAX)).await?;
-    let is_waiting = |row: &&Row| decode(row).is_ok_and(|it: Status| it.phase == Phase::Waiting);
-    let Some(id) = latest.iter().find(is_waiting).and_then(|row| JobId::at_end_of(row.key()))
-    else {
+    let Some(id) = tables.transaction(|tx| rows.latest_waiting(tx)).await? else {
         return Ok(());
     };
     // Another node may have begun to deliver the reminders meanwhile.
@@ -155,6 +152,21 @@ async fn copy_queues(
 }
 
 impl QueueRows {
+    /// The latest waiting job that a copy includes.
+    fn latest_waiting(&self, tx: &mut Tx<'_>) -> Result<Option<JobId>, TableError> {
+        for row in self.statuses.last(tx, SEARCHED_MAX)? {
+            let is_waiting =
+                decode(&row).is_ok_and(|status: Status| status.phase == Phase::Waiting);
+            if is_waiting
+                && let Some(id) = JobId::at_end_of(row.key())
+                && !self.has_lost_key(tx, id)?
+            {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+
     /// The job with this row in `statuses` as a new job, or `None` if it will not run again.
     fn addition_for(
         &self,

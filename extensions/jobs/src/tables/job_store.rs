@@ -87,9 +87,7 @@ impl QueueStore for QueueInTables {
         Some(Box::pin(async move {
             let read = self.transaction(move |tx| {
                 let Some(status) = self.rows.status(tx, id)? else { return Ok(None) };
-                if let Some(key) = self.rows.options(tx, id)?.key
-                    && self.rows.holder(tx, &key)? != Some(id)
-                {
+                if self.rows.has_lost_key(tx, id)? {
                     return Ok(None);
                 }
                 Ok(Some(status))
