@@ -11,7 +11,7 @@
 //! | `register` | the database's list of the nodes that work with it |
 //! | `reports` | the reports |
 //! | `copying` | the move from the tables |
-//! | `kept` | the record of the kept keys |
+//! | `kept_keys` | the record of the kept keys |
 //! | `records` | the states that no actor owns |
 
 mod copying;

@@ -6,19 +6,18 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `record` | the interface to a store, which `rows` implements for the tables, and `in_database` for a [store](crate::store) |
+//! | `record` | the interface to a store, which `in_tables` implements for the tables, and `in_database` for a [store](crate::store) |
 //! | `instance` | all that is kept for one instance of an actor |
 //! | `custody` | whether this node may own the states of an actor type |
 //! | `takeover` | the start and the end of an instance's ownership |
-//! | `ownership` | the decisions of the input gate |
+//! | `input_gate` | the decisions of the input gate |
 //! | `gate` | the answers to the runtime, and the checks of the owner |
-//! | `output` | the decisions of the output gate |
+//! | `output_gate` | the decisions of the output gate |
 //! | `persisting` | their driver, which sends held replies |
 //! | `commit`, `writer` | what an instance has asked to write, and the task that writes it |
 //! | `write_queue` | the node's limit on writes in flight |
 //! | `actor_tx` | transactions that include the state |
 //! | `fence` | what reminders need of an instance |
-//! | `durable` | durable actors, which commit after each handler, and their messages |
 //! | `fields` | the fields that other builds have stored |
 //! | `states` | access from outside the actors |
 

@@ -1,4 +1,4 @@
-//! Links and monitors as actors see them. `proto::bonds` decides what they do.
+//! Links and monitors as actors see them. `proto::links` decides what they do.
 
 pub(crate) mod monitor;
 pub(crate) mod signal;

@@ -1,4 +1,4 @@
-//! Messages to actors: casts, calls and their replies, and the mailbox.
+//! Messages to actors: sending them through a pid, and erasing their types.
 
 pub(crate) mod erased;
 pub(crate) mod recipient;

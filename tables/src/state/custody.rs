@@ -8,7 +8,7 @@
 //! | `stores` | the decisions on whose store is the type's, and on who alone has lost it |
 //! | `asking` | the questions and answers of the hosts |
 //! | `sharing` | whether the hosts of another type have this node's store |
-//! | `sides` | the decisions on which side of a partition has the type |
+//! | `partitions` | the decisions on which side of a partition has the type |
 //! | `host_list` | the store's list of the type's hosts |
 
 mod asking;

@@ -1,4 +1,4 @@
-//! Answers the runtime before each message and reply, and runs the checks of [`ownership`](super::input_gate).
+//! Answers the runtime before each message and reply, and runs the checks of [`input_gate`](super::input_gate).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

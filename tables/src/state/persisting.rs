@@ -1,4 +1,4 @@
-//! The driver of [`output`](super::output_gate): sends held replies, and stops an instance whose state cannot be stored.
+//! The driver of [`output_gate`](super::output_gate): sends held replies, and stops an instance whose state cannot be stored.
 
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};

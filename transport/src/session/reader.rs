@@ -19,7 +19,7 @@ use crate::wire::{self, Fragment, FrameKind, NewPulse};
 const TASK_YIELD_BYTES: usize = 1 << 20;
 
 /// The number of bytes of long messages that a reader reads before it yields to other threads: see
-/// `remote/wire/copy.rs` of the runtime.
+/// `codec/copy.rs` of the runtime.
 const THREAD_YIELD_BYTES: usize = 256 << 10;
 
 /// Messages of at least this many bytes are decoded on a blocking thread. Decoding one takes about a millisecond, which

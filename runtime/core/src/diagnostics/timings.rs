@@ -117,7 +117,7 @@ pub(crate) struct MethodTimings {
     pub(crate) is_built_in: bool,
     /// The runs of its handler on this node.
     pub(crate) handlers: Timing,
-    /// For how many more samples the method counts as slow: see [`turn`](crate::scheduling::time_slice).
+    /// For how many more samples the method counts as slow: see [`time_slice`](crate::scheduling::time_slice).
     pub(crate) slow_for: AtomicU8,
     /// The calls that this node has made to it.
     pub(crate) calls: Timing,

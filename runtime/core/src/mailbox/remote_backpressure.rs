@@ -1,5 +1,5 @@
 //! Backpressure for messages from other nodes. A full mailbox still accepts them, and tells the sending node to pause. See
-//! `remote::pause`. A single method can be full too, if its guard has postponed too many messages.
+//! `remote::backpressure`. A single method can be full too, if its guard has postponed too many messages.
 
 use std::sync::Arc;
 

@@ -97,7 +97,7 @@ impl Reports {
         Reporter { reports: self.clone(), key, is_done: false }
     }
 
-    /// Reports a successful start, and then releases the child's exit, which `proto::bonds` has held back.
+    /// Reports a successful start, and then releases the child's exit, which `proto::links` has held back.
     fn push_started(&self, key: ChildKey, pid: &AnyPid) {
         let Shared { queue, notify, is_started_urgent } = &*self.shared;
         queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));

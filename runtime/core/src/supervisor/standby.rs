@@ -1,4 +1,4 @@
-//! The driver of the standby election (`proto::supervision::turns`). It publishes the supervisor as a candidate for the
+//! The driver of the standby election (`proto::supervision::election`). It publishes the supervisor as a candidate for the
 //! cluster names of its children, watches those names, and starts a standby when its turn has come.
 
 use super::Supervisor;

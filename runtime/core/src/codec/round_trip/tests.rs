@@ -19,7 +19,7 @@ fn travel<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(values:
         let mut bytes = vec![9];
         trip.append(value, &mut bytes).unwrap();
         assert_eq!(bytes[1..], postcard::to_allocvec(value).unwrap());
-        assert_eq!(wire::decode::<T>(&bytes[1..]).as_ref(), Ok(value));
+        assert_eq!(codec::decode::<T>(&bytes[1..]).as_ref(), Ok(value));
     }
     trip.0.into_inner().unwrap()
 }
@@ -143,7 +143,7 @@ fn choices_that_came_back_are_known() {
     let Verdict::Learning(known) = travel(&[HashMap::new(), ids.clone()]) else { panic!() };
     let are_known = |value: &HashMap<Id, Renamed>| {
         let mut choices = Choices::of(Some(&known));
-        wire::append_observed(value, &mut Vec::new(), &mut choices).unwrap();
+        codec::append_observed(value, &mut Vec::new(), &mut choices).unwrap();
         choices.are_known
     };
     assert!(are_known(&ids) && are_known(&HashMap::new()));

@@ -24,7 +24,7 @@ fn sessions_are_told_to_pause_once_and_flood_only_so_far() {
         mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).unwrap()
     };
     assert_eq!([arrive(1), arrive(1), arrive(1)], [Verdict::Go, Verdict::Go, Verdict::Pause(KEY)]);
-    let under_way = remote::AFTER_PAUSE_BYTES_MAX - size_of::<Item<u32>>();
+    let under_way = remote_backpressure::AFTER_PAUSE_BYTES_MAX - size_of::<Item<u32>>();
     assert_eq!(arrive(under_way), Verdict::Go, "the message may have been in flight");
     assert_eq!(arrive(1), Verdict::Flooding);
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
@@ -51,7 +51,7 @@ fn messages_without_bytes_flood_too() {
         verdict
     };
     assert_eq!([arrive(1), arrive(1)], [Verdict::Go, Verdict::Pause(KEY)]);
-    let quarter = remote::AFTER_PAUSE_BYTES_MAX / ITEM_BYTES / 4;
+    let quarter = remote_backpressure::AFTER_PAUSE_BYTES_MAX / ITEM_BYTES / 4;
     assert_eq!([(); 4].map(|()| arrive(quarter)), [Verdict::Go; 4]);
     assert_eq!(arrive(4), Verdict::Flooding);
 }

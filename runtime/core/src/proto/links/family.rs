@@ -1,5 +1,5 @@
 //! What an actor knows as the parent of the actors that it spawned with a link, and as the child of its own parent.
-//! `life::family` explains how it is used.
+//! `actor::child_exits` explains how it is used.
 
 use std::num::NonZeroU64;
 

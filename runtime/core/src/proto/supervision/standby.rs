@@ -2,7 +2,7 @@
 //!
 //! A child becomes a standby when it loses the name in a conflict, finds the name taken, or yields to a better candidate
 //! after a failure. It remains one until a start succeeds. Its attempts to start never count towards the restart intensity.
-//! They back off exponentially, but a standby starts immediately when the name is free and its turn has come (see `turns`).
+//! They back off exponentially, but a standby starts immediately when the name is free and its turn has come (see `election`).
 //!
 //! This is our own design. OTP's supervisors count such attempts as restarts.
 

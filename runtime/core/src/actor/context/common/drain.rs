@@ -40,7 +40,7 @@ impl Common {
         (owed.calls.has_any() || has_streams) && self.has_tasks_or_timers()
     }
 
-    /// Consumes the events of [`draining`](crate::drain), and returns any other event.
+    /// Consumes the events of [`drain`](crate::drain), and returns any other event.
     pub(super) fn consume_drain_event(
         &mut self,
         cell: &dyn ActorRecord,
