@@ -16,10 +16,11 @@ use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::TimerFired;
 use crate::diagnostics::activity::Activity;
 use crate::drain::quiescence::{Members, Scope};
-use crate::drain::{CheckDrained, DrainMarker, RECHECK_INTERVAL};
+use crate::drain::{CheckDrained, DrainMarker};
 use crate::node::Node;
 use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::ordered::OrdMap;
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::stop::{Finding, MarkerId, Marks, Origin, Outcome, TimerHold};
 use crate::remote::sender::current_actor;
 
