@@ -9,7 +9,7 @@ pub(crate) mod context;
 pub(crate) mod events;
 mod group_notice;
 pub(crate) mod lifecycle;
-pub(crate) mod message_loop;
+mod message_loop;
 pub mod returned;
 pub(crate) mod start_and_exit;
 pub(crate) mod tasks;

@@ -319,7 +319,7 @@ fn move_waits(pid: &AnyPid, activity: &Activity) {
 }
 
 pin_project! {
-    /// Wraps an actor's future. It keeps the thread's [turn], and [collects](collect) its waits after each poll.
+    /// Wraps an actor's future. It keeps the thread's [time slice](time_slice), and [collects](collect) its waits after each poll.
     pub(crate) struct Observed<A: Actor, F> {
         cell: Arc<ActorCell<A>>,
         has_stepped_aside: bool,

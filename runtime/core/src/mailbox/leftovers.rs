@@ -16,7 +16,12 @@ pub(crate) struct Leftovers<'a> {
 
 impl Leftovers<'_> {
     fn take_oldest(&mut self) -> Option<AnyItem> {
-        self.postponed.as_mut().and_then(|it| it.take_oldest()).or_else(&mut *self.batch)
+        if let Some(postponed) = &mut self.postponed
+            && let Some(item) = postponed.take_oldest()
+        {
+            return Some(item);
+        }
+        (self.batch)()
     }
 
     /// Fails the unhandled calls, so that their callers can retry elsewhere. This is for an actor that stops on a draining node.
@@ -28,11 +33,18 @@ impl Leftovers<'_> {
 
     /// Leaves the messages to the next instance, as far as that is possible.
     pub(crate) fn leave(mut self) {
-        let (cell, node, mailbox) = (self.cell, &self.common.node, self.cell.mailbox());
+        let cell = self.cell;
+        let mailbox = cell.mailbox();
         let Some(handoff) = self.common.handoff() else {
             let returned = cell.leave(Part::Taken, &mut || self.take_oldest());
-            return (0..returned).for_each(|_| mailbox.note_handled());
+            // The calls that went back to their `Ref` must not be reported as lost.
+            for _ in 0..returned {
+                mailbox.note_handled();
+            }
+            return;
         };
+
+        let node = &self.common.node;
         handoff.note_terminating();
         if handoff.is_settling() {
             mailbox.shut();
@@ -41,9 +53,16 @@ impl Leftovers<'_> {
         if self.common.any_gate().is_some_and(|gate| gate.is_replaced()) {
             handoff.note_superseded(node);
         }
-        let (handled, postponed) = (mailbox.handled(), self.postponed.as_deref());
-        let begun = handled.saturating_sub(postponed.map_or(0, Postponed::len));
-        let mut was_inheriting = postponed.is_some_and(|it| it.is_running_inherited(handled));
+
+        // The mailbox counts a postponed message as handled, although its handler has not begun.
+        let handled = mailbox.handled();
+        let mut begun = handled;
+        let mut was_inheriting = false;
+        if let Some(postponed) = &self.postponed {
+            begun = handled.saturating_sub(postponed.len());
+            was_inheriting = postponed.is_running_inherited(handled);
+        }
+
         // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
         cell.leave(Part::Taken, &mut || {
             let item = self.take_oldest();

@@ -19,7 +19,7 @@ use crate::message::erased::AnyItem;
 #[derive(Debug, Default)]
 pub(crate) struct Postponed {
     /// The waiting messages of each method that has any. The methods are in no particular order.
-    by_method: Vec<(usize, Queue<Entry>)>,
+    by_method: Vec<MethodQueue>,
     /// The number of messages that were ever postponed, which serves as their sequence number.
     count: u64,
     len: u64,
@@ -32,6 +32,12 @@ pub(crate) struct Postponed {
     last_inherited: u64,
     /// If the last message that became ready was inherited: the mailbox's count of handled messages at that time.
     resumed_inherited_at: Option<u64>,
+}
+
+#[derive(Debug)]
+struct MethodQueue {
+    method: usize,
+    entries: Queue<Entry>,
 }
 
 #[derive(Debug)]
@@ -69,38 +75,40 @@ impl Postponed {
 
     /// Postpones a message, and applies the overflow policy.
     pub(crate) fn postpone(&mut self, cell: &dyn ActorRecord, method: usize, message: AnyItem) {
-        let (mailbox, overflow) = (cell.mailbox(), cell.actor_type().overflow);
-        let drop_message = |mut item: AnyItem| {
-            mailbox.note_dropped();
-            item.message_mut().into_iter().for_each(|message| cell.drop_message(&mut **message));
-        };
-        let is_full = |this: &Self| !this.has_room(mailbox.capacity(), REMOTE_BYTES_MAX as u64);
-        if overflow == Overflow::DropNewest && is_full(self) {
-            return drop_message(message);
+        let mailbox = cell.mailbox();
+        let overflow = cell.actor_type().overflow;
+        if overflow == Overflow::DropNewest && self.is_full(mailbox) {
+            return drop_item(cell, message);
         }
         while overflow == Overflow::DropOldest
-            && is_full(self)
+            && self.is_full(mailbox)
             && let Some(oldest) = self.take_oldest()
         {
-            drop_message(oldest);
+            drop_item(cell, oldest);
         }
-        let bytes = mailbox.batch_bytes_each();
+
+        self.push(method, message, mailbox.batch_bytes_each());
+        mailbox.note_postponed(self.len);
+
+        if matches!(overflow, Overflow::Refuse | Overflow::Wait) && self.is_full(mailbox) {
+            self.has_shut_methods = true;
+            mailbox.shut_method(method);
+        }
+    }
+
+    fn push(&mut self, method: usize, message: AnyItem, bytes: u64) {
         self.count += 1;
         self.len += 1;
         self.bytes += bytes;
-        let message = Entry { number: self.count, bytes, message };
-        match self.by_method.iter_mut().find(|(known, _)| *known == method) {
-            Some((_, waiting)) => waiting.push_back(message),
+
+        let entry = Entry { number: self.count, bytes, message };
+        match self.by_method.iter_mut().find(|queue| queue.method == method) {
+            Some(queue) => queue.entries.push_back(entry),
             None => {
-                let mut waiting = Queue::default();
-                waiting.push_back(message);
-                self.by_method.push((method, waiting));
+                let mut entries = Queue::default();
+                entries.push_back(entry);
+                self.by_method.push(MethodQueue { method, entries });
             }
-        }
-        mailbox.note_postponed(self.len);
-        if matches!(overflow, Overflow::Refuse | Overflow::Wait) && is_full(self) {
-            self.has_shut_methods = true;
-            mailbox.shut_method(method);
         }
     }
 
@@ -111,8 +119,11 @@ impl Postponed {
     }
 
     fn drop_passed_marker(&mut self) {
-        let firsts = self.by_method.iter().filter_map(|(_, waiting)| waiting.front());
-        self.marker.take_if(|(count, _)| firsts.map(|it| it.number).all(|number| number > *count));
+        let Some((marked_at, _)) = self.marker else { return };
+        let oldest = self.by_method.iter().filter_map(MethodQueue::first_number).min();
+        if oldest.is_none_or(|number| number > marked_at) {
+            self.marker = None;
+        }
     }
 
     /// Takes the oldest message whose guard holds.
@@ -122,20 +133,26 @@ impl Postponed {
         mailbox: &AnyMailbox,
     ) -> Option<AnyItem> {
         let (method, Entry { number, message, .. }) = self.take_first(admits)?;
-        self.resumed_inherited_at = (number <= self.last_inherited).then(|| mailbox.handled());
+        let is_inherited = number <= self.last_inherited;
+        self.resumed_inherited_at = if is_inherited { Some(mailbox.handled()) } else { None };
         self.drop_passed_marker();
         mailbox.note_postponed(self.len);
-        if self.has_shut_methods
-            && self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2)
-        {
+
+        if self.has_shut_methods {
+            self.reopen(method, mailbox);
+        }
+        Some(message)
+    }
+
+    /// Lets full methods accept messages again, if taking a message of `method` has made enough room.
+    fn reopen(&mut self, method: usize, mailbox: &AnyMailbox) {
+        if self.has_room(mailbox.capacity() / 2 + 1, REMOTE_BYTES_MAX as u64 / 2) {
             self.has_shut_methods = false;
             mailbox.open_methods();
-        } else if self.has_shut_methods && self.by_method.iter().all(|(known, _)| *known != method)
-        {
+        } else if self.by_method.iter().all(|queue| queue.method != method) {
             // The guards of the other methods may be waiting for a message to this method.
             mailbox.open_method(method);
         }
-        Some(message)
     }
 
     /// Takes the oldest message, regardless of its guard. A marker behind that message is still kept when this returns.
@@ -145,21 +162,40 @@ impl Postponed {
     }
 
     fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Entry)> {
-        let since = |waiting: &Queue<Entry>| waiting.front().map(|first| first.number);
         let wanted =
-            self.by_method.iter_mut().enumerate().filter(|(_, (method, _))| is_wanted(*method));
-        let (at, &mut (method, ref mut waiting)) =
-            wanted.min_by_key(|(_, (_, waiting))| since(waiting))?;
-        let first = waiting.pop_front()?;
-        if waiting.is_empty() {
-            self.by_method.swap_remove(at);
+            self.by_method.iter_mut().enumerate().filter(|(_, queue)| is_wanted(queue.method));
+        let (index, queue) = wanted.min_by_key(|(_, queue)| queue.first_number())?;
+
+        let method = queue.method;
+        let first = queue.entries.pop_front()?;
+        if queue.entries.is_empty() {
+            self.by_method.swap_remove(index);
         }
+
         self.len -= 1;
         self.bytes -= first.bytes;
         Some((method, first))
     }
 
+    fn is_full(&self, mailbox: &AnyMailbox) -> bool {
+        !self.has_room(mailbox.capacity(), REMOTE_BYTES_MAX as u64)
+    }
+
     fn has_room(&self, capacity: u64, bytes: u64) -> bool {
         self.len < capacity && self.bytes < bytes
+    }
+}
+
+impl MethodQueue {
+    fn first_number(&self) -> Option<u64> {
+        self.entries.front().map(|entry| entry.number)
+    }
+}
+
+/// Counts a message that the overflow policy drops, and answers it if it is a call.
+fn drop_item(cell: &dyn ActorRecord, mut item: AnyItem) {
+    cell.mailbox().note_dropped();
+    if let Some(message) = item.message_mut() {
+        cell.drop_message(&mut **message);
     }
 }

@@ -66,7 +66,10 @@ impl<T> Queue<T> {
     }
 
     pub(crate) fn push_front(&mut self, item: T) {
-        self.earlier.as_mut().map_or(&mut *self.tail, |it| &mut it.head).push_front(item);
+        match self.earlier.as_mut() {
+            Some(earlier) => earlier.head.push_front(item),
+            None => self.tail.push_front(item),
+        }
     }
 
     #[inline]

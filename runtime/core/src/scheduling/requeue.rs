@@ -11,7 +11,7 @@ use crate::scheduling::coop_budget::Last;
 /// Moves one task to the end of its thread's queue, behind all tasks that are ready to run.
 ///
 /// `yield_now` does that too, but first makes tokio look for work on other threads, ask the kernel for events and wake
-/// a thread. tokio does none of this for a task that is woken by a task whose slice is used up. This type uses a helper
+/// a thread. tokio does none of this for a task that is woken by a task whose budget is used up. This type uses a helper
 /// task to do the waking, which stops when this value is dropped.
 #[derive(Debug)]
 pub struct Requeue {

@@ -342,7 +342,7 @@ mod tests {
             let spawned = cell(&parent).core().with_bonds(|_| {
                 init.wait();
                 let is_watched = |child: &AnyPid| {
-                    cell(child).core().with_bonds(|it| it.watchers_count() == 1).unwrap()
+                    cell(child).core().with_bonds(|bonds| bonds.watchers_count() == 1).unwrap()
                 };
                 let began = Instant::now();
                 let child = loop {
@@ -353,11 +353,11 @@ mod tests {
                     std::thread::yield_now();
                 };
                 let unlink = Signal::Unlink { from: parent.clone(), unlink: node.next_ref() };
-                let _ = cell(&child).core().with_bonds(|it| it.handle(&child, unlink));
+                let _ = cell(&child).core().with_bonds(|bonds| bonds.handle(&child, unlink));
                 spawned
             });
             let (child, _) = spawned.unwrap().await.unwrap().unwrap();
-            let is_linked = cell(&parent).core().with_bonds(|it| it.is_linked(child.any()));
+            let is_linked = cell(&parent).core().with_bonds(|bonds| bonds.is_linked(child.any()));
             assert!(!is_linked.unwrap(), "apart: {is_apart}");
         }
     }
