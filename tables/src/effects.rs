@@ -1,4 +1,4 @@
-//! What the events of the machine do on its node: readers get rows, callers their answers, and the file its saves.
+//! Performs the events of the state machine: publishes snapshots to readers, answers callers, and starts saves.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -70,12 +70,7 @@ impl Effects<State> for Shared {
         match event {
             Event::View(view) => self.publish(node, view),
             Event::Answer(number, answer) => self.on_answer(number, answer),
-            Event::Read { ticket, is_fresh } => {
-                let mut readers = self.readers.lock();
-                while let Some((_, reader)) = readers.pop_front_if(|(waits, _)| *waits <= ticket) {
-                    let _ = reader.send(is_fresh);
-                }
-            }
+            Event::Read { ticket, is_fresh } => self.on_read(ticket, is_fresh),
             Event::Lease(until) => self.holders.on_lease(node, until),
             Event::Lost(number) => self.holders.on_lost(node, number),
             #[cfg(feature = "durable")]
@@ -126,6 +121,7 @@ impl Effects<State> for Shared {
             tracing::warn!(node = %node.name(),
                 "this node has lost its replica of the tables to another node: it can still write, lock and fetch rows, but local reads and watches fail");
         }
+
         crate::voters::log_changes(node, state);
         if let Some(trees) = state.take_retired_trees() {
             drop(node.platform().spawn_blocking(move || drop(trees)));
@@ -157,6 +153,7 @@ impl Effects<State> for Shared {
                 _ => {}
             }
         }
+
         let Some(reply) = crate::backup::on_question(driver, from, question, reply) else { return };
         crate::reform::on_question(driver, from, question, reply);
     }
@@ -168,6 +165,7 @@ impl Shared {
         let view = Arc::new(view);
         let before = self.watches.publish(node, &self.view, &view);
         self.kept.on_view(node, before.as_deref(), &view);
+
         match before {
             Some(before) => {
                 self.waiters.on_view(&before, &view);
@@ -177,13 +175,23 @@ impl Shared {
         }
     }
 
+    /// Answers the linearizable reads up to a ticket.
+    fn on_read(&self, ticket: u64, is_fresh: bool) {
+        let mut readers = self.readers.lock();
+        while let Some((_, reader)) = readers.pop_front_if(|(awaited, _)| *awaited <= ticket) {
+            let _ = reader.send(is_fresh);
+        }
+    }
+
     fn on_answer(&self, number: u64, answer: Answer) {
         let mut writers = self.writers.lock();
         let Some(Writer { reply_to, permit }) = writers.remove(&number) else { return };
         if matches!(answer, Answer::Done(_)) {
             self.write_window.note_outcome();
         }
+
         let reply = if answer == Answer::Unknown {
+            // The outcome is still to come, so the write keeps its room in the window.
             let (later, outcome) = oneshot::channel();
             writers.insert(number, Writer { reply_to: later, permit });
             Reply::Later(outcome)

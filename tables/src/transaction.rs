@@ -1,5 +1,6 @@
-//! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
+//! Optimistic transactions: a closure runs on a snapshot, and its writes are applied if its reads are still current.
 
+mod contention;
 mod detached;
 mod place;
 mod running;
@@ -131,7 +132,8 @@ impl Tx<'_> {
         V: Serialize + DeserializeOwned,
         Q: ToKey + ?Sized,
     {
-        self.checked_row(&table.raw, bytes_of(key))?.map(|row| table.value_of(&row)).transpose()
+        let Some(row) = self.checked_row(&table.raw, bytes_of(key))? else { return Ok(None) };
+        Ok(Some(table.value_of(&row)?))
     }
 
     /// Returns the rows within a range. A concurrent insertion or removal within the range also counts as a conflict.
@@ -220,7 +222,8 @@ impl Tx<'_> {
         key: Vec<u8>,
     ) -> Result<Option<Row>, TableError> {
         let row = self.row(&table.name, key);
-        self.check_readable(table).map(|()| row)
+        self.check_readable(table)?;
+        Ok(row)
     }
 
     /// Checks, after a read of a table, that its result may be given to the program.
@@ -290,11 +293,15 @@ impl Tx<'_> {
         let described = self.described(table)?;
         let description = Description::read(described.as_ref(), &table.keys)?;
         let in_indexes = self.index_changes(table, &description, &key, value.as_ref())?;
+
+        // The limit is checked before the first write, so that a row never changes without its indexes.
         let place = Place::new(Arc::clone(&table.name), key);
         let places = in_indexes.iter().map(|(place, _)| place).chain([&place]);
-        let written = self.written + places.filter(|it| !self.writes.contains_key(it)).count();
+        let written =
+            self.written + places.filter(|place| !self.writes.contains_key(place)).count();
         TableError::check_size(counted::WRITES, written, WRITES_MAX)?;
         self.written = written;
+
         if described.is_none() {
             self.new_tables += 1;
             self.describe(table, &description);
@@ -310,9 +317,10 @@ impl Tx<'_> {
     pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
         if row.is_none() {
-            let in_replica =
-                || self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
-            let count = self.coverage.map_or_else(in_replica, |excerpt| excerpt.tables);
+            let count = match self.coverage {
+                Some(excerpt) => excerpt.tables,
+                None => self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len()),
+            };
             TableError::check_size(counted::TABLES, count + self.new_tables + 1, TABLES_MAX)?;
         }
         Ok(row.filter(|row| !row.value().is_empty()))
@@ -343,6 +351,7 @@ impl Tx<'_> {
         if let Some(written) = self.writes.get(&place) {
             return written_row(&place.key, written.as_ref());
         }
+
         let row = self.peek(table, &place.key);
         self.reads.note_key(table, place.key, row.is_some());
         row
@@ -368,15 +377,14 @@ impl Tx<'_> {
         direction: Direction,
         count: usize,
     ) -> Vec<Row> {
-        let written = self.writes.range(Place::new(Arc::clone(table), span.from.clone())..).next();
-        if self.overlay.is_none()
-            && written.is_some_and(|(place, _)| place.table == *table && span.contains(&place.key))
-        {
+        // A scan must see the transaction's own writes. The overlay is built only when a scan first meets one.
+        if self.overlay.is_none() && self.has_write_in(table, &span) {
             let overlay = self.overlay.insert(self.view.rows.clone());
             for (Place { table, key, .. }, value) in &self.writes {
                 overlay.set(0, table, key, written_row(key, value.as_ref()));
             }
         }
+
         let own = self.overlay.as_ref().unwrap_or(&self.view.rows);
         let mut read = span.clone();
         let rows = direction.read(own, table, &mut read, count);
@@ -384,8 +392,15 @@ impl Tx<'_> {
             // Each of its own writes may have removed one of the rows.
             self.missed.add_range(table, span, direction, count.saturating_add(self.writes.len()));
         }
+
         self.reads.note_span(table, read, &self.view.rows);
         rows
+    }
+
+    fn has_write_in(&self, table: &Arc<str>, span: &Span) -> bool {
+        let from = Place::new(Arc::clone(table), span.from.clone());
+        let Some((place, _)) = self.writes.range(from..).next() else { return false };
+        place.table == *table && span.contains(&place.key)
     }
 
     /// Adds a command. The caller has checked that all members understand it.
@@ -412,39 +427,41 @@ impl Tx<'_> {
     /// The reads on which it conflicts with any transaction like it: rows that it also writes, and ranges of tables that it
     /// writes to.
     fn contested(&self) -> impl Iterator<Item = Contested> {
-        let is_written = |read: &Read<'_>| {
-            let from = if let Read::Key { key, .. } = read { key.to_vec() } else { Vec::new() };
-            let next = self.writes.range(Place::new(read.table().into(), from)..).next();
-            next.is_some_and(|(Place { table, key: written, .. }, _)| {
-                **table == *read.table() && !matches!(read, Read::Key { key, .. } if key != written)
-            })
-        };
-        self.reads.iter().filter(is_written).map(|read| Contested::of(&read))
+        self.reads.iter().filter(|read| self.is_written(read)).map(|read| Contested::of(&read))
+    }
+
+    /// Whether the transaction writes the row that it has read or, for a range, any row of that table.
+    fn is_written(&self, read: &Read<'_>) -> bool {
+        if let Read::Key { key, .. } = read {
+            return self.writes.contains_key(&Place::new(read.table().into(), key.to_vec()));
+        }
+
+        let table_start = Place::new(read.table().into(), Vec::new());
+        let next = self.writes.range(table_start..).next();
+        next.is_some_and(|(place, _)| *place.table == *read.table())
     }
 
     fn written_rows(&self) -> impl Iterator<Item = Contested> {
-        let written = self.writes.keys().map(|it| Contested::row(&it.table, it.key.clone()));
+        let written =
+            self.writes.keys().map(|place| Contested::row(&place.table, place.key.clone()));
         written.chain(self.added_to.clone())
     }
 
     const fn content(&self) -> Content {
-        match (&self.command, self.is_owned) {
-            (Some(_), _) => Content::Command,
-            (None, true) => Content::OwnedRows,
-            (None, false) => Content::Change,
+        if self.command.is_some() {
+            Content::Command
+        } else if self.is_owned {
+            Content::OwnedRows
+        } else {
+            Content::Change
         }
     }
 
     fn as_change(&self) -> Change<'_> {
-        let writes = self.writes.iter().map(|(Place { table, key, .. }, value)| {
-            let form = value.as_ref().map_or(0, |(_, form)| *form);
-            Write {
-                table,
-                key,
-                value: value.as_ref().map(|(bytes, _)| &bytes[..]),
-                form,
-                is_owned: self.is_owned,
-            }
+        let is_owned = self.is_owned;
+        let writes = self.writes.iter().map(|(Place { table, key, .. }, value)| match value {
+            Some((bytes, form)) => Write { table, key, value: Some(bytes), form: *form, is_owned },
+            None => Write { table, key, value: None, form: 0, is_owned },
         });
         Change { at: self.view.index, reads: self.reads.iter().collect(), writes: writes.collect() }
     }
@@ -452,15 +469,15 @@ impl Tx<'_> {
 
 pub(crate) fn check_sizes(key: &[u8], value: Option<&Encoded>) -> Result<(), TableError> {
     TableError::check_size(counted::KEY_BYTES, key.len(), KEY_BYTES_MAX)?;
-    TableError::check_size(
-        counted::VALUE_BYTES,
-        value.map_or(0, |(bytes, _)| bytes.len()),
-        VALUE_BYTES_MAX,
-    )
+    if let Some((bytes, _)) = value {
+        TableError::check_size(counted::VALUE_BYTES, bytes.len(), VALUE_BYTES_MAX)?;
+    }
+    Ok(())
 }
 
 fn written_row(key: &[u8], value: Option<&Encoded>) -> Option<Row> {
-    value.and_then(|(bytes, form)| Row::new(0, key, (*form, bytes), None))
+    let (bytes, form) = value?;
+    Row::new(0, key, (*form, bytes), None)
 }
 
 impl fmt::Debug for Tx<'_> {

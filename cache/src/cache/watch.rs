@@ -1,4 +1,4 @@
-//! The events that the subscribers of a cache receive.
+//! Watches of a cache, and the events that their subscribers receive.
 
 use std::sync::Arc;
 
@@ -53,6 +53,62 @@ pub struct CacheLagged {
 const SENT_AT_ONCE: usize = 1024;
 
 impl Cache {
+    /// Subscribes a local actor to changes of the keys that start with `prefix`, and returns their current entries.
+    ///
+    /// The actor receives a [`CacheChanged`] for every later change, with no gap or duplicate after the returned entries.
+    /// If it lets too many events queue up, it receives [`CacheLagged`] instead. The watch ends when the actor exits.
+    ///
+    /// # Errors
+    /// `NoProc`, `TooManyWatches` and `NotOpen`; nothing is watched.
+    pub fn watch(
+        &self,
+        prefix: &str,
+        subscriber: &impl AsRef<AnyPid>,
+    ) -> Result<(WatchId, Snapshot), CacheError> {
+        self.watch_prefix(prefix.as_bytes(), subscriber)
+    }
+
+    /// Like [`Cache::watch`], for a prefix that is raw bytes.
+    ///
+    /// # Errors
+    /// The same as [`Cache::watch`].
+    pub fn watch_prefix(
+        &self,
+        prefix: &[u8],
+        subscriber: &impl AsRef<AnyPid>,
+    ) -> Result<(WatchId, Snapshot), CacheError> {
+        self.watch_keys(Keys::Prefix(prefix.into()), subscriber.as_ref())
+    }
+
+    /// Like [`Cache::watch`], for a single key.
+    ///
+    /// # Errors
+    /// The same as [`Cache::watch`].
+    pub fn watch_key(
+        &self,
+        key: &str,
+        subscriber: &impl AsRef<AnyPid>,
+    ) -> Result<(WatchId, Snapshot), CacheError> {
+        self.watch_bytes(key.as_bytes(), subscriber)
+    }
+
+    /// Like [`Cache::watch`], for a single key that is raw bytes.
+    ///
+    /// # Errors
+    /// The same as [`Cache::watch`].
+    pub fn watch_bytes(
+        &self,
+        key: &[u8],
+        subscriber: &impl AsRef<AnyPid>,
+    ) -> Result<(WatchId, Snapshot), CacheError> {
+        self.watch_keys(Keys::One(key.into()), subscriber.as_ref())
+    }
+
+    /// Cancels a watch. Returns `false` if it does not exist.
+    pub fn unwatch(&self, watch: WatchId) -> bool {
+        self.driver.apply(|state, _, _| state.unwatch(watch.0))
+    }
+
     pub(super) fn watch_keys(
         &self,
         keys: Keys,

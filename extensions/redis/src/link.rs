@@ -25,18 +25,25 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const SETTINGS_TIME: Duration = Duration::from_secs(1);
 
 /// The codes of the errors that only another setting cures. The last three are those of the scripts.
-const CODES: [&str; 7] =
+const MISCONFIGURED_CODES: [&str; 7] =
     ["NOAUTH", "WRONGPASS", "NOPERM", "WRONGTYPE", "FORMAT", "EMPTIED", "REPLICAS"];
 
 /// Parts of the texts of such errors that have no code of their own.
-const SIGNS: [&str; 6] =
+const MISCONFIGURED_TEXTS: [&str; 6] =
     ["ertificate", "DB index", "unknown command", "ACL", "can't access", "can't run"];
 
 pub(crate) struct Link {
     settings: Arc<Settings>,
     current: Mutex<Option<Arc<Connected>>>,
-    /// Held while the connection is opened, or its settings are read. The flag is that of [`Server::note_history`].
-    turn: tokio::sync::Mutex<Option<bool>>,
+    /// Locked while a task connects or reads the server's settings, so that only one task does.
+    connecting: tokio::sync::Mutex<ServerHistory>,
+}
+
+/// What [`Server::note_history`] needs from earlier readings of the settings.
+#[derive(Default)]
+struct ServerHistory {
+    /// Whether `appendonly` may have been off. `None` until the server has been asked.
+    append_only_was_off: Option<bool>,
 }
 
 /// A connection never reconnects by itself, so it belongs to one run of one server.
@@ -48,8 +55,11 @@ pub(crate) struct Connected {
 
 impl Link {
     pub(crate) fn new(settings: &Arc<Settings>) -> Arc<Self> {
-        let (current, turn) = Default::default();
-        Arc::new(Self { settings: Arc::clone(settings), current, turn })
+        Arc::new(Self {
+            settings: Arc::clone(settings),
+            current: Mutex::default(),
+            connecting: tokio::sync::Mutex::default(),
+        })
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -76,7 +86,7 @@ impl Link {
         let name = self.name();
         let connected = match self.fresh() {
             Some(connected) => connected,
-            // In a task, so that a caller that stops polling does not keep the turn.
+            // In a task, so that a caller that stops polling does not keep the lock.
             None => {
                 let link = Arc::clone(self);
                 let late = || {
@@ -133,7 +143,7 @@ impl Link {
     }
 
     async fn connected(&self) -> Result<Arc<Connected>, DatabaseError> {
-        let mut was_off = self.turn.lock().await;
+        let mut history = self.connecting.lock().await;
         if let Some(connected) = self.fresh() {
             return Ok(connected);
         }
@@ -147,10 +157,10 @@ impl Link {
             Some(connected) => connected,
             None => {
                 let client = self.settings.client().map_err(DatabaseError::Misconfigured)?;
-                connect(&client, &mut was_off).await.map_err(|error| self.refusal(&error))?
+                connect(&client, &mut history).await.map_err(|error| self.refusal(&error))?
             }
         };
-        connected.server.note_history(was_off.get_or_insert(true));
+        connected.server.note_history(history.append_only_was_off.get_or_insert(true));
         Ok(Arc::clone(self.current.lock().insert(Arc::new(connected))))
     }
 
@@ -163,8 +173,8 @@ impl Link {
         let why = format!("{}: {error}", self.name());
         let kinds = [ErrorKind::AuthenticationFailed, ErrorKind::InvalidClientConfig];
         let is_of_settings = kinds.contains(&error.kind())
-            || error.code().is_some_and(|code| CODES.contains(&code))
-            || SIGNS.iter().any(|sign| why.contains(sign));
+            || error.code().is_some_and(|code| MISCONFIGURED_CODES.contains(&code))
+            || MISCONFIGURED_TEXTS.iter().any(|text| why.contains(text));
         // A server at its limit of clients refuses the login.
         if is_of_settings && !why.contains("max number of clients") {
             DatabaseError::Misconfigured(why)
@@ -174,14 +184,15 @@ impl Link {
     }
 }
 
-async fn connect(client: &Client, was_off: &mut Option<bool>) -> RedisResult<Connected> {
+async fn connect(client: &Client, history: &mut ServerHistory) -> RedisResult<Connected> {
     let config =
         AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
-    if was_off.is_none() {
+    if history.append_only_was_off.is_none() {
         let commands: Option<String> = ask(&mut connection, &["INFO", "commandstats"]).await?;
         // `appendonly` can have been off in this run only if `CONFIG SET` was used. Redis 6.2 counts `CONFIG GET` with it.
-        *was_off = commands.map(|it| it.replace("config|get", "").contains("cmdstat_config"));
+        history.append_only_was_off =
+            commands.map(|it| it.replace("config|get", "").contains("cmdstat_config"));
     }
     // This waits for nothing. The version would not show whether the ACL allows the command.
     let synced: Option<(u64, u64)> = ask(&mut connection, &["WAITAOF", "0", "0", "0"]).await?;

@@ -134,7 +134,7 @@ impl LeaderState {
         self.followers.get(&id).map_or(0, |follower| follower.match_index)
     }
 
-    /// A member has come or gone, or has said something new.
+    /// Notes that a member has connected or disconnected, or has announced a change.
     pub(super) fn on_member(&mut self, id: MemberId, is_up: bool) {
         self.is_review_due = true;
         if let Some(follower) = self.followers.get_mut(&id) {
@@ -168,6 +168,7 @@ impl LeaderState {
         {
             follower.announce_saves();
         }
+
         let sessions = replica.store().sessions();
         if !self.proposals.add(now, ops, sessions, &mut self.reservations) {
             self.guests.schedule(from, replica.last_applied());
@@ -182,15 +183,19 @@ impl LeaderState {
         session: Option<u64>,
         replica: &Replica,
     ) {
-        if self.reads.len() < READS_MAX {
-            self.renewed.extend(session.map(|session| (session, now)));
-            // Not the last one that is committed: a follower may know of a later one. And if the end of this session is
-            // in the log, its node sees that before it counts on the renewal.
-            let index = replica.log.last().index;
-            self.guests.schedule(from, index);
-            let answer = Body::ReadAt { number, index };
-            self.reads.push_back(PendingRead { round: self.round + 1, from, answer });
+        if self.reads.len() >= READS_MAX {
+            return;
         }
+        if let Some(session) = session {
+            self.renewed.insert(session, now);
+        }
+
+        // The read waits for the last entry, not the last committed one, because a follower may know of a later commit.
+        // And if the end of this session is in the log, its node sees that before it relies on the renewal.
+        let index = replica.log.last().index;
+        self.guests.schedule(from, index);
+        let answer = Body::ReadAt { number, index };
+        self.reads.push_back(PendingRead { round: self.round + 1, from, answer });
     }
 
     pub(super) fn on_appended(
@@ -203,7 +208,9 @@ impl LeaderState {
     ) {
         if let Some(follower) = self.followers.get_mut(&from) {
             follower.on_appended(now, answer, replica, sizes, &mut self.transfers);
-            self.is_review_due |= !replica.log.config().is_voter(from);
+            if !replica.log.config().is_voter(from) {
+                self.is_review_due = true;
+            }
         }
     }
 
@@ -231,10 +238,12 @@ impl LeaderState {
         if now < self.heartbeat_at {
             return true;
         }
+
         self.heartbeat_at = now + HEARTBEAT;
         self.round += 1;
         self.is_review_due = true;
         self.guests.forget_silent(now);
+
         for (id, follower) in &mut self.followers {
             follower.on_heartbeat(sizes, |body| outgoing.push((*id, body)));
         }
@@ -255,11 +264,13 @@ impl LeaderState {
         for member in &replica.journal().members {
             self.guests.schedule(*member, applied);
         }
+
         let conflicts = std::mem::take(&mut replica.journal().conflicts);
         let has_ended = self.reservations.update(now, &conflicts, replica.store().sessions());
         if has_ended || self.proposals.deadline().is_some_and(|deadline| deadline <= now) {
             self.proposals.unpark(now, &mut self.reservations);
         }
+
         self.compare_disks(now, replica);
     }
 
@@ -273,20 +284,37 @@ impl LeaderState {
                 }
             }
             Disk::KeepsUp | Disk::Overtaken { .. } => {
-                let ahead = || self.followers.iter().filter(|(_, it)| it.match_index > stable);
-                let is_enough = |time: &Duration| {
-                    let is_as_fast =
-                        |id| ahead().any(|(other, it)| *other == id && it.slowest(now) <= *time);
-                    stable < replica.log.last().index && replica.log.config().is_quorum(is_as_fast)
+                self.disk = match self.quorum_save_time(now, replica) {
+                    Some(time) => Disk::Overtaken {
+                        index: stable + 1,
+                        slow_at: now + OVERTAKEN_MAX.max(SLOWER_FACTOR * time),
+                    },
+                    None => Disk::KeepsUp,
                 };
-                let quorum_time = ahead().map(|(_, it)| it.slowest(now)).filter(is_enough).min();
-                self.disk = quorum_time.map_or(Disk::KeepsUp, |time| Disk::Overtaken {
-                    index: stable + 1,
-                    slow_at: now + OVERTAKEN_MAX.max(SLOWER_FACTOR * time),
-                });
             }
             Disk::Slow => {}
         }
+    }
+
+    /// If a quorum of followers has saved more than the leader, returns the slowest recent save of the fastest such quorum.
+    fn quorum_save_time(&self, now: Duration, replica: &Replica) -> Option<Duration> {
+        let stable = replica.log.stable_index();
+        if stable >= replica.log.last().index {
+            return None;
+        }
+
+        let mut fastest = None;
+        for candidate in self.followers.values().filter(|follower| follower.match_index > stable) {
+            let time = candidate.slowest(now);
+            let is_quorum = replica.log.config().is_quorum(|id| {
+                let Some(follower) = self.followers.get(&id) else { return false };
+                follower.match_index > stable && follower.slowest(now) <= time
+            });
+            if is_quorum && fastest.is_none_or(|fastest| time < fastest) {
+                fastest = Some(time);
+            }
+        }
+        fastest
     }
 
     /// Appends the next entry if one is due, or hands over.
@@ -305,6 +333,7 @@ impl LeaderState {
         if replica.last_applied() < replica.log.last_control_index() {
             return Proposed::Nothing;
         }
+
         let index = replica.log.last().index + 1;
         let mut batches = Vec::new();
         if self.is_review_due {
@@ -318,6 +347,7 @@ impl LeaderState {
                 None => {}
             }
             self.is_review_due = false;
+
             if self.expiry_index <= replica.last_applied()
                 && let Some(ends) = self.expire_sessions(now, replica, client.token())
             {
@@ -325,12 +355,14 @@ impl LeaderState {
                 batches.push(ends);
             }
         }
+
         if self.has_entry_ready(replica, sizes) {
             self.take_operations(now, replica, members, sizes, &mut batches);
         }
         if batches.is_empty() {
             return Proposed::Nothing;
         }
+
         replica.propose(Entry::Ops(batches));
         Proposed::Entry
     }
@@ -349,10 +381,14 @@ impl LeaderState {
             config: replica.log.config(),
             membership: members,
             is_caught_up: &|id| {
-                self.followers.get(&id).is_some_and(|it| it.is_caught_up(now, replica, sizes))
+                self.followers
+                    .get(&id)
+                    .is_some_and(|follower| follower.is_caught_up(now, replica, sizes))
             },
             is_away: &|id| {
-                self.followers.get(&id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now)
+                self.followers
+                    .get(&id)
+                    .is_some_and(|follower| follower.last_heard + LEARNER_AWAY_MAX < now)
             },
         };
         reconfiguration.next()
@@ -378,13 +414,18 @@ impl LeaderState {
                 && follower.lags(now, replica, sizes)
                 && members.is_listed(id)
         };
-        if self.followers.iter().any(|(id, it)| !it.has_credit() && is_awaited(*id, it)) {
-            return;
+        for (id, follower) in &self.followers {
+            if !follower.has_credit() && is_awaited(*id, follower) {
+                return;
+            }
         }
+
         self.proposals.take(replica.log.last().index + 1, sizes.message_bytes, batches);
         let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
-        for (_, follower) in self.followers.iter_mut().filter(|(id, it)| is_awaited(**id, it)) {
-            follower.spend_credit(bytes);
+        for (id, follower) in &mut self.followers {
+            if is_awaited(*id, follower) {
+                follower.spend_credit(bytes);
+            }
         }
     }
 
@@ -400,10 +441,10 @@ impl LeaderState {
     fn expire_sessions(&mut self, now: Duration, replica: &Replica, token: u64) -> Option<Bytes> {
         let open = &replica.store().sessions().open;
         self.renewed.retain(|session, _| open.contains_key(session));
+
         let mut ends = None;
-        for (id, session) in
-            open.iter().filter(|(_, session)| session.token != token).take(batch::MESSAGES_MAX)
-        {
+        let of_others = open.iter().filter(|(_, session)| session.token != token);
+        for (id, session) in of_others.take(batch::MESSAGES_MAX) {
             let renewed = *self.renewed.entry(*id).or_insert(now);
             // One process has a file at a time: the other sessions of this member have no node any more.
             if renewed + SESSION_TIME <= now || session.member == replica.log.me() {
@@ -422,10 +463,13 @@ impl LeaderState {
                     follower.mark_due();
                 }
             }
+
             if !self.is_quorum(replica, |follower| follower.round >= *round) {
                 return;
             }
-            outgoing.extend(self.reads.pop_front().map(|read| (read.from, read.answer)));
+            if let Some(read) = self.reads.pop_front() {
+                outgoing.push((read.from, read.answer));
+            }
         }
     }
 
@@ -441,6 +485,7 @@ impl LeaderState {
         let log = &replica.log;
         let me = replica.log.me();
         self.followers.retain(|id, _| log.config().members().any(|member| member == *id));
+
         for id in log.config().members().filter(|id| *id != me) {
             let follower =
                 self.followers.entry(id).or_insert_with(|| Progress::new(now, log.stable_index()));

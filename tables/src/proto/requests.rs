@@ -35,6 +35,9 @@ const AHEAD_MAX: u64 = 1 << 14;
 /// such a link, because renewals would queue behind the duplicates.
 const SLOW_LINK_BYTES: usize = 128 << 10;
 
+/// The bytes that a batch is assumed to need for each operation, in addition to its change.
+const OP_OVERHEAD_BYTES: usize = 32;
+
 /// How long a few small requests wait for more while an earlier one has no outcome.
 const GATHER_MAX: Duration = Duration::from_millis(20);
 
@@ -87,8 +90,8 @@ impl Pending {
     }
 
     fn mark_sent(&mut self, now: Duration, progress_at: Duration) {
-        if let (Some(extended), Kind::Write { deadline, .. }) =
-            (self.deadline(progress_at), &mut self.kind)
+        if let Some(extended) = self.deadline(progress_at)
+            && let Kind::Write { deadline, .. } = &mut self.kind
         {
             *deadline = extended;
         }
@@ -98,20 +101,20 @@ impl Pending {
 
 #[derive(Debug)]
 pub(super) struct Requests {
-    /// By which this node knows its session.
+    /// The random number by which this node recognizes its session in the store.
     token: u64,
     /// The number of the session, once its beginning is applied here.
     session: Option<u64>,
     /// When the beginning, or the end, of the session was last sent.
     control_sent_at: Option<Duration>,
-    numbers: u64,
+    last_number: u64,
     pending: OrdMap<u64, Pending>,
     /// How many of them are releases: as many as there were locks, and no reason to refuse a write.
     releases: usize,
     bytes: usize,
     /// The requests from this one on have yet to be sent to the present leader.
     unsent: u64,
-    /// The bytes of the others.
+    /// The bytes of the requests before `unsent`.
     sent_bytes: usize,
     window: Window,
     /// When a request last got its outcome.
@@ -123,13 +126,12 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) const fn new(token: u64) -> Self {
-        let pending = OrdMap::new();
         Self {
             token,
             session: None,
             control_sent_at: None,
-            numbers: 0,
-            pending,
+            last_number: 0,
+            pending: OrdMap::new(),
             releases: 0,
             bytes: 0,
             unsent: 0,
@@ -157,10 +159,13 @@ impl Requests {
     pub(super) fn write(&mut self, now: Duration, change: Bytes, content: Content) -> Option<u64> {
         let has_room = self.pending.len() - self.releases < REQUESTS_MAX
             && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
-        has_room.then(|| self.add(Kind::Write { change, content, deadline: now + WAIT_MAX }))
+        if !has_room {
+            return None;
+        }
+        Some(self.add(Kind::Write { change, content, deadline: now + WAIT_MAX }))
     }
 
-    /// Has the rows of a committed write removed.
+    /// Queues the removal of the rows that a committed write owns.
     pub(super) fn release(&mut self, holder: u64) {
         if self.session.is_some() {
             self.releases += 1;
@@ -170,21 +175,25 @@ impl Requests {
 
     fn add(&mut self, kind: Kind) -> u64 {
         let pending = Pending { kind, sent: None };
-        self.numbers += 1;
+        self.last_number += 1;
         self.bytes += pending.bytes();
-        self.pending.insert(self.numbers, pending);
-        self.numbers
+        self.pending.insert(self.last_number, pending);
+        self.last_number
     }
 
     fn take(&mut self, number: u64) -> Option<Pending> {
         let pending = self.pending.remove(&number)?;
-        self.releases -= usize::from(matches!(pending.kind, Kind::Release(_)));
         self.bytes -= pending.bytes();
-        self.sent_bytes -= if number < self.unsent { pending.bytes() } else { 0 };
+        if matches!(pending.kind, Kind::Release(_)) {
+            self.releases -= 1;
+        }
+        if number < self.unsent {
+            self.sent_bytes -= pending.bytes();
+        }
         Some(pending)
     }
 
-    /// All that has no outcome yet is to be sent again.
+    /// Marks all requests without an outcome as unsent.
     pub(super) const fn resend_all(&mut self) {
         self.unsent = 0;
         self.sent_bytes = 0;
@@ -201,29 +210,48 @@ impl Requests {
         answers: &mut Vec<(u64, Answer)>,
     ) -> bool {
         let Some(id) = self.session else {
-            self.session =
-                sessions.open.iter().find(|(_, it)| it.token == self.token).map(|it| *it.0);
-            self.control_sent_at = self.control_sent_at.filter(|_| self.session.is_none());
+            let own = sessions.open.iter().find(|(_, session)| session.token == self.token);
+            if let Some((id, _)) = own {
+                self.session = Some(*id);
+                self.control_sent_at = None;
+            }
             return false;
         };
-        let open = sessions.open.get(&id);
+        if let Some(session) = sessions.open.get(&id) {
+            self.collect_outcomes(now, session, answers);
+            return false;
+        }
+
         // Several ended sessions can have this token: a `Begin` that is sent again after its session has expired opens
         // another one. This node sends requests in only one of them, so only that one can have outcomes.
-        let is_own = |it: &&Session| it.token == self.token && !it.outcomes.is_empty();
-        let known = open.or_else(|| sessions.ended.iter().find(is_own));
-        let oldest = self.pending.keys().next().copied().unwrap_or(u64::MAX);
-        for (number, outcome) in known.into_iter().flat_map(|it| it.outcomes.range(oldest..)) {
-            if self.take(*number).is_some_and(|it| !matches!(it.kind, Kind::Release(_))) {
+        let ended = sessions
+            .ended
+            .iter()
+            .find(|session| session.token == self.token && !session.outcomes.is_empty());
+        if let Some(session) = ended {
+            self.collect_outcomes(now, session, answers);
+        }
+
+        // Without outcomes, no request was applied, unless the session is too old to be remembered.
+        let is_known = ended.is_some() || !may_have_forgotten;
+        self.reset(is_known, random, answers);
+        true
+    }
+
+    fn collect_outcomes(
+        &mut self,
+        now: Duration,
+        session: &Session,
+        answers: &mut Vec<(u64, Answer)>,
+    ) {
+        let Some(&oldest) = self.pending.keys().next() else { return };
+        for (number, outcome) in session.outcomes.range(oldest..) {
+            let Some(pending) = self.take(*number) else { continue };
+            if !matches!(pending.kind, Kind::Release(_)) {
                 self.progress_at = now;
                 answers.push((*number, Answer::Done(*outcome)));
             }
         }
-        if open.is_none() {
-            // Without outcomes, no request was applied, unless the session is too old to be remembered.
-            let is_known = known.is_some() || !may_have_forgotten;
-            self.reset(is_known, random, answers);
-        }
-        open.is_none()
     }
 
     /// Leaves the session. `is_known`: requests without an outcome were not applied.
@@ -234,7 +262,8 @@ impl Requests {
         answers: &mut Vec<(u64, Answer)>,
     ) {
         let pending = std::mem::take(&mut self.pending);
-        *self = Self { numbers: self.numbers, ..Self::new(random.next()) };
+        *self = Self { last_number: self.last_number, ..Self::new(random.next()) };
+
         for (number, pending) in pending {
             let answer = match pending.kind {
                 Kind::Release(_) => continue,
@@ -246,19 +275,32 @@ impl Requests {
         }
     }
 
-    /// Answers the writes whose time is over.
+    /// Answers the writes that have timed out, and schedules a resend if an answer is late.
     pub(super) fn on_elapsed(&mut self, now: Duration, answers: &mut Vec<(u64, Answer)>) {
-        self.gathering_until.take_if(|until| *until <= now);
-        let deadlines = self
-            .pending
-            .iter()
-            .filter_map(|(number, it)| Some((*number, it.deadline(self.progress_at)?)));
-        let over: Vec<_> = deadlines.take_while(|(_, deadline)| *deadline <= now).collect();
-        for (number, _) in over {
-            let sent = self.take(number).and_then(|pending| pending.sent);
-            self.pending.extend(sent.map(|_| (number, Pending { kind: Kind::Cancel, sent })));
-            answers.push((number, if sent.is_some() { Answer::Unknown } else { Answer::NotSent }));
+        if self.gathering_until.is_some_and(|until| until <= now) {
+            self.gathering_until = None;
         }
+
+        let mut expired = Vec::new();
+        for (number, pending) in &self.pending {
+            let Some(deadline) = pending.deadline(self.progress_at) else { continue };
+            if deadline > now {
+                break;
+            }
+            expired.push(*number);
+        }
+
+        for number in expired {
+            let sent = self.take(number).and_then(|pending| pending.sent);
+            if sent.is_some() {
+                // A leader may have the write, so only the log can decide its outcome.
+                self.pending.insert(number, Pending { kind: Kind::Cancel, sent });
+                answers.push((number, Answer::Unknown));
+            } else {
+                answers.push((number, Answer::NotSent));
+            }
+        }
+
         if self.resend_at().is_some_and(|at| at <= now) {
             self.window.on_loss();
             self.resend_all();
@@ -285,20 +327,26 @@ impl Requests {
         sizes: &Sizes,
     ) -> Option<Bytes> {
         self.gathering_until = None;
-        let floor = self.pending.keys().next().copied();
-        self.window.on_acknowledged(now, floor.map_or(self.numbers, |floor| floor - 1));
-        let floor = floor?;
+        let Some(&floor) = self.pending.keys().next() else {
+            self.window.on_acknowledged(now, self.last_number);
+            return None;
+        };
+        self.window.on_acknowledged(now, floor - 1);
         let Some(session) = self.session else {
             return self.session_control(now, Op::Begin(self.token, me));
         };
+
         // The leader would hold them while its entry is under way, so a few requests wait for more. Many go ahead, so that
         // the leader can begin its next entry without a round trip.
         let is_small = ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes / 8;
         let until = self.last_sent_at + GATHER_MAX;
         if floor < self.unsent && is_small && now < until {
-            self.gathering_until = (self.unsent <= self.numbers).then_some(until);
+            if self.unsent <= self.last_number {
+                self.gathering_until = Some(until);
+            }
             return None;
         }
+
         let mut batch = None;
         let mut bytes = 0;
         for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
@@ -308,9 +356,12 @@ impl Requests {
             }
             let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
                 || *number >= floor + AHEAD_MAX;
+            if is_full {
+                break;
+            }
+
             let request = Request { session, number: *number, floor };
             let op = match &pending.kind {
-                _ if is_full => break,
                 Kind::Write { content: Content::OwnedRows, .. } if !has_lease => break,
                 Kind::Write { change, .. } => Op::Write(request, change),
                 Kind::Cancel => Op::Cancel(request),
@@ -321,7 +372,8 @@ impl Requests {
             } else {
                 op.write(batch.get_or_insert_default());
             }
-            bytes = bytes + pending.bytes() + 32;
+
+            bytes += pending.bytes() + OP_OVERHEAD_BYTES;
             self.sent_bytes += pending.bytes();
             pending.mark_sent(now, self.progress_at);
             self.last_sent_at = now;
@@ -336,8 +388,12 @@ impl Requests {
     }
 
     fn session_control(&mut self, now: Duration, op: Op<'_>) -> Option<Bytes> {
-        let mut batch = self.control_sent_at.is_none().then(Batch::default)?;
+        if self.control_sent_at.is_some() {
+            return None;
+        }
         self.control_sent_at = Some(now);
+
+        let mut batch = Batch::default();
         op.write(&mut batch);
         Some(batch.into_bytes())
     }

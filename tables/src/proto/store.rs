@@ -1,4 +1,4 @@
-//! The state machine: what the entries of the log make of rows and sessions. The same on all copies.
+//! The replicated state machine: applies the entries of the log to rows and client sessions, identically on all replicas.
 //!
 //! A replica that meets a required operation of a later build halts.
 
@@ -30,9 +30,22 @@ pub struct Store {
     rows: Rows,
     spares: Spares,
     sessions: Sessions,
-    /// The rows that have an owner: it, the table and the key.
-    owned: OrdSet<(Owner, String, Vec<u8>)>,
+    owned: OrdSet<OwnedRow>,
     journal: Journal,
+}
+
+/// A row that is removed when its owner releases it. Rows sort by their owner first, so that a release finds them together.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct OwnedRow {
+    owner: Owner,
+    table: String,
+    key: Vec<u8>,
+}
+
+impl OwnedRow {
+    fn new(owner: Owner, table: &str, key: &[u8]) -> Self {
+        Self { owner, table: table.to_owned(), key: key.to_vec() }
+    }
 }
 
 /// What the entries that were applied lately have done. Only its own node uses it, so it is no part of a snapshot.
@@ -97,8 +110,11 @@ impl Store {
     pub fn restore(Snapshot { head, rows }: Snapshot) -> Self {
         let mut owned = OrdSet::new();
         for table in rows.tables() {
-            let entry = |row: Row| Some((row.owner()?, table.name.to_string(), row.key().to_vec()));
-            owned.extend(table.rows.from(&[]).filter_map(entry));
+            for row in table.rows.from(&[]) {
+                if let Some(owner) = row.owner() {
+                    owned.insert(OwnedRow::new(owner, &table.name, row.key()));
+                }
+            }
         }
         Self { rows, sessions: head.sessions, owned, ..Self::default() }
     }
@@ -142,7 +158,7 @@ impl Store {
         self.sessions.ended.len() >= ENDED_MAX
     }
 
-    /// Applies the operations of the entry at `index`. Malformed ones are skipped, by all copies alike.
+    /// Applies the operations of the entry at `index`. Malformed ones are skipped, by all replicas alike.
     ///
     /// # Errors
     /// [`UnknownOp`]
@@ -165,14 +181,7 @@ impl Store {
 
     fn on_op(&mut self, index: u64, number: u32, op: Op<'_>) {
         match op {
-            Op::Begin(token, member) => {
-                self.journal.note_member(member);
-                if self.sessions.open.values().all(|session| session.token != token) {
-                    self.sessions.begun += 1;
-                    let session = Session { token, member, floor: 0, outcomes: OrdMap::new() };
-                    self.sessions.open.insert(self.sessions.begun, session);
-                }
-            }
+            Op::Begin(token, member) => self.begin_session(token, member),
             Op::Write(request, change) => {
                 self.once(request, |store| match Transaction::read(number, change) {
                     Some(transaction) => store.commit(index, request, transaction),
@@ -184,27 +193,45 @@ impl Store {
                 store.release(index, request.session, holder, holder);
                 Outcome::Committed(index)
             }),
-            Op::End(session) => {
-                self.release(index, session, 0, u64::MAX);
-                let Some(session) = self.sessions.open.remove(&session) else { return };
-                self.journal.note_member(session.member);
-                let ended = &mut self.sessions.ended;
-                ended.push(session);
-                ended.drain(..ended.len().saturating_sub(ENDED_MAX));
-            }
+            Op::End(session) => self.end_session(index, session),
         }
+    }
+
+    fn begin_session(&mut self, token: u64, member: MemberId) {
+        self.journal.note_member(member);
+        // A node repeats its `Begin` until it sees the session.
+        if self.sessions.open.values().any(|session| session.token == token) {
+            return;
+        }
+
+        self.sessions.begun += 1;
+        let session = Session { token, member, floor: 0, outcomes: OrdMap::new() };
+        self.sessions.open.insert(self.sessions.begun, session);
+    }
+
+    fn end_session(&mut self, index: u64, id: u64) {
+        self.release(index, id, 0, u64::MAX);
+        let Some(session) = self.sessions.open.remove(&id) else { return };
+        self.journal.note_member(session.member);
+
+        let ended = &mut self.sessions.ended;
+        ended.push(session);
+        ended.drain(..ended.len().saturating_sub(ENDED_MAX));
     }
 
     /// Carries out a request, unless it has come before or its session has ended.
     fn once(&mut self, request: Request, act: impl FnOnce(&mut Self) -> Outcome) {
         let Some(session) = self.sessions.open.get_mut(&request.session) else { return };
         self.journal.note_member(session.member);
+
+        // The node has the outcomes below its floor, so they can be forgotten.
         session.floor = session.floor.max(request.floor);
-        while let Some(known) =
-            session.outcomes.first_entry().filter(|it| *it.key() < session.floor)
+        while let Some(known) = session.outcomes.first_entry()
+            && *known.key() < session.floor
         {
             known.remove();
         }
+
         if session.has_done(request.number) {
             return;
         }
@@ -216,7 +243,8 @@ impl Store {
 
     fn commit(&mut self, index: u64, request: Request, transaction: Transaction<'_>) -> Outcome {
         let Transaction { change, command, is_retry } = transaction;
-        let mut stale = change.reads.iter().filter(|it| !self.rows.holds(change.at, it)).peekable();
+        let mut stale =
+            change.reads.iter().filter(|read| !self.rows.holds(change.at, read)).peekable();
         if stale.peek().is_some() {
             // The loser of a lock waits for its release, and does not retry at once.
             let takes_lock = change.writes.iter().any(|write| write.is_owned);
@@ -229,6 +257,7 @@ impl Store {
             }
             return Outcome::Conflict;
         }
+
         let outcome = match command {
             None => Outcome::Committed(index),
             Some(command) => self.run(index, request, command),
@@ -268,25 +297,27 @@ impl Store {
     fn write(&mut self, index: u64, request: Request, writes: &[Write<'_>]) {
         let writer = Owner { session: request.session, holder: request.number };
         for writes in writes.chunk_by(|one, next| one.table == next.table) {
-            let table = writes
-                .first()
-                .and_then(|first| self.rows.table_mut(index, first.table, &mut self.spares));
-            let Some(mut table) = table else { continue };
+            let Some(first) = writes.first() else { continue };
+            let Some(mut table) = self.rows.table_mut(index, first.table, &mut self.spares) else {
+                continue;
+            };
+
             for write in writes {
-                let owner = write.is_owned.then_some(writer);
-                let row =
-                    write.value.and_then(|it| Row::new(index, write.key, (write.form, it), owner));
-                let entry = |owner| (owner, write.table.to_owned(), write.key.to_vec());
-                let owner = row.as_ref().and(owner);
+                let owner = if write.is_owned { Some(writer) } else { None };
+                let row = write
+                    .value
+                    .and_then(|value| Row::new(index, write.key, (write.form, value), owner));
+                let is_owned = write.is_owned && row.is_some();
                 let bytes = row.as_ref().map_or(0, |row| row.bytes().len());
+
                 if let Some(before) = table.set(write.key, row) {
                     self.journal.freed_bytes += before.bytes().len().saturating_sub(bytes) as u64;
-                    if let Some(before) = before.owner() {
-                        self.owned.remove(&entry(before));
+                    if let Some(owner) = before.owner() {
+                        self.owned.remove(&OwnedRow::new(owner, write.table, write.key));
                     }
                 }
-                if let Some(owner) = owner {
-                    self.owned.insert(entry(owner));
+                if is_owned {
+                    self.owned.insert(OwnedRow::new(writer, write.table, write.key));
                 }
             }
         }
@@ -294,12 +325,13 @@ impl Store {
 
     /// Removes the rows of the holders from `first` to `last` of a session.
     fn release(&mut self, index: u64, session: u64, first: u64, last: u64) {
-        let from = (Owner { session, holder: first }, String::new(), Vec::new());
+        let from = OwnedRow::new(Owner { session, holder: first }, "", &[]);
         let last = Owner { session, holder: last };
-        let rows = self.owned.range(from..).take_while(|(owner, ..)| *owner <= last);
+        let rows = self.owned.range(from..).take_while(|row| row.owner <= last);
+
         for row in rows.cloned().collect::<Vec<_>>() {
-            if let Some(mut table) = self.rows.table_mut(index, &row.1, &mut self.spares) {
-                table.set(&row.2, None);
+            if let Some(mut table) = self.rows.table_mut(index, &row.table, &mut self.spares) {
+                table.set(&row.key, None);
             }
             self.owned.remove(&row);
         }
@@ -315,6 +347,7 @@ fn added(row: Option<&Row>, amount: i64, form: Form) -> Option<(i64, Vec<u8>)> {
         Some(row) if form == NAMED_FORM => decode_kept(row.value(), form).ok()?,
         Some(row) => postcard::from_bytes(row.value()).ok()?,
     };
+
     let sum = before.checked_add(amount)?;
     let value = if form == NAMED_FORM { encode_named(&sum).ok()? } else { batch::encode(&sum) };
     Some((sum, value))

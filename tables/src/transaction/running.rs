@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use postcard::ser_flavors::Size;
-use tokio::time::Instant;
 
-use super::turns::{Contested, Priority, Turn};
+use super::contention::Contention;
+use super::turns::{Contested, Priority};
 use super::{TRANSACTION_BYTES_MAX, Tx};
 use crate::error::{TableError, counted};
 use crate::fetch::{Source, Wanted};
 use crate::lock::{Holder, Token};
 use crate::proto::wire::{Group, RETRY};
-use crate::proto::{Content, View, WAIT_MAX};
+use crate::proto::{Content, View};
 use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
 use crate::write_window::WriteKind;
@@ -69,20 +69,6 @@ struct SnapshotReads {
     index: u64,
 }
 
-/// A transaction's place in the wait queue of a row, and the time that it has left.
-struct Contention<'a> {
-    tables: &'a Tables,
-    turn: Option<Turn<'a>>,
-    /// The read that caused its last conflict.
-    last_loss: Option<Contested>,
-    /// Whether it has conflicted more than once. It then keeps its turn even at a row that it only reads.
-    is_starving: bool,
-    /// Whether it has let a transaction with priority go first, which it does only once.
-    has_yielded: bool,
-    /// Set at the first conflict. Waiting for a turn postpones it.
-    deadline: Option<Instant>,
-}
-
 /// The runs of one transaction's closure. Only the closure's caller is generic, so that this code is compiled once.
 struct Runs<'a> {
     contention: Contention<'a>,
@@ -99,18 +85,13 @@ struct Runs<'a> {
 
 impl<'a> Runs<'a> {
     async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
-        let mut contention = Contention {
-            tables,
-            turn: None,
-            last_loss: None,
-            is_starving: false,
-            has_yielded: false,
-            deadline: None,
-        };
+        let mut contention = Contention::new(tables);
         if let Some(subject) = strategy.turn_at {
             contention.wait_for_turn(subject).await?;
         }
-        let (wanted, runs_left) = (Wanted::default(), strategy.runs_max.unwrap_or(RUNS_MAX));
+
+        let wanted = Wanted::default();
+        let runs_left = strategy.runs_max.unwrap_or(RUNS_MAX);
         let source = Some(tables.source(&wanted).await?);
         Ok(Self {
             contention,
@@ -130,6 +111,7 @@ impl<'a> Runs<'a> {
         let Some(source) = &self.source else { return Ok(Run::Expired) };
         let mut tx = Tx::new(self.contention.tables, source);
         let outcome = body(&mut tx);
+
         if tx.missed.is_empty() {
             tx.conclude(outcome, &mut self.contention)
         } else {
@@ -139,11 +121,16 @@ impl<'a> Runs<'a> {
 
     /// Acts on the outcome of a run. Returns `None` if the closure must run again.
     async fn advance(&mut self, run: Run) -> Result<Option<Finished<()>>, TableError> {
-        let (tables, mut refused) = (self.contention.tables, None);
-        // A snapshot must not be kept while the transaction waits.
-        let source = self.source.take().filter(|_| matches!(run, Run::Missed(_)));
+        let tables = self.contention.tables;
+        if !matches!(run, Run::Missed(_)) {
+            // A snapshot must not be kept while the transaction waits.
+            self.source = None;
+        }
+
+        let mut refused = None;
         match run {
             Run::Missed(missed) => {
+                let source = self.source.take();
                 // Boxed, to keep the future of every transaction small.
                 self.source = Box::pin(self.fetch(source, missed)).await?;
                 if self.source.is_some() {
@@ -167,12 +154,10 @@ impl<'a> Runs<'a> {
                 if let Written::Committed(number, holder) = written {
                     self.contention.release_turn();
                     let token = Token { epoch: basis.group.began, version: number };
-                    return Ok(Some(Finished {
-                        value: (),
-                        number,
-                        held: holder.map(|it| (token, it)),
-                    }));
+                    let held = holder.map(|holder| (token, holder));
+                    return Ok(Some(Finished { value: (), number, held }));
                 }
+
                 self.contention.on_conflict()?;
                 refused = Some(basis);
             }
@@ -182,12 +167,15 @@ impl<'a> Runs<'a> {
                     || tables.is_current(&basis, &self.wanted).await?
                 {
                     self.contention.release_turn();
-                    return outcome.map(|value| Some(Finished { value, number: 0, held: None }));
+                    outcome?;
+                    return Ok(Some(Finished { value: (), number: 0, held: None }));
                 }
                 self.is_fresh = true;
             }
         }
-        Box::pin(self.start_again(refused)).await.map(|()| None)
+
+        Box::pin(self.start_again(refused)).await?;
+        Ok(None)
     }
 
     /// Prepares the next run. `refused` has the reads of a commit that has conflicted.
@@ -196,6 +184,7 @@ impl<'a> Runs<'a> {
         if self.runs_left == 0 {
             return Err(TableError::Contended);
         }
+
         let tables = self.contention.tables;
         let mut source = tables.source(&self.wanted).await?;
         if let Some(subject) = refused.and_then(|basis| basis.first_stale(&source.view))
@@ -205,8 +194,10 @@ impl<'a> Runs<'a> {
             self.contention.wait_for_turn(subject).await?;
             source = tables.source(&self.wanted).await?;
         }
-        (self.source, self.has_earlier_reads, self.fetches) =
-            (Some(source), !self.wanted.is_empty(), 0);
+
+        self.source = Some(source);
+        self.has_earlier_reads = !self.wanted.is_empty();
+        self.fetches = 0;
         Ok(())
     }
 
@@ -224,11 +215,13 @@ impl<'a> Runs<'a> {
                 size_max: FETCHES_MAX,
             });
         }
+
         self.wanted.extend(missed.clone());
         let fetched = match source.filter(Source::is_fetched) {
             Some(source) => self.contention.tables.fetch_more(source, &missed).await,
             None => self.contention.tables.source(&self.wanted).await.map(Some),
         };
+
         match fetched {
             // The excerpt also has rows that only earlier runs have read.
             Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
@@ -294,7 +287,13 @@ impl Tables {
         &self,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        let outcome = self.transaction(|tx| Ok(body(tx).inspect_err(|_| tx.discard_writes())));
+        let outcome = self.transaction(|tx| {
+            let result = body(tx);
+            if result.is_err() {
+                tx.discard_writes();
+            }
+            Ok(result)
+        });
         outcome.await?
     }
 
@@ -306,7 +305,10 @@ impl Tables {
         let mut runs = Runs::begin(self, strategy).await?;
         loop {
             let mut value = None;
-            let ran = runs.run(&mut |tx| body(tx).map(|it| value = Some(it)));
+            let ran = runs.run(&mut |tx| {
+                value = Some(body(tx)?);
+                Ok(())
+            });
             if let Some(Finished { number, held, .. }) = runs.advance(ran?).await?
                 && let Some(value) = value
             {
@@ -318,12 +320,18 @@ impl Tables {
     /// Whether a run would read the same from rows that include all acknowledged writes.
     async fn is_current(&self, basis: &SnapshotReads, wanted: &Wanted) -> Result<bool, TableError> {
         self.catch_up().await?;
+        let Source { view, coverage } = self.source(&Wanted::default()).await?;
+        if view.group != basis.group {
+            return Ok(false);
+        }
+        if view.index <= basis.index {
+            return Ok(true);
+        }
+
         // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
         // counts as stale.
-        let Source { view, coverage } = self.source(&Wanted::default()).await?;
         let is_comparable = coverage.is_none() && wanted.is_empty();
-        Ok(view.group == basis.group
-            && (view.index <= basis.index || (is_comparable && basis.first_stale(&view).is_none())))
+        Ok(is_comparable && basis.first_stale(&view).is_none())
     }
 }
 
@@ -342,7 +350,7 @@ impl Tx<'_> {
                 if let Some(priority) = contention.priority_to_respect(&self) {
                     return Ok(Run::MustYield(priority));
                 }
-                let submission = self.submit(contention.deadline.is_some())?;
+                let submission = self.submit(contention.has_conflicted())?;
                 Ok(Run::Writes(submission, SnapshotReads { reads: self.reads, group, index }))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
@@ -362,10 +370,13 @@ impl Tx<'_> {
                 return Ok(Submission::Done(written));
             }
         }
+
         let mut bytes =
             postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
         bytes.extend(self.command.iter().flatten());
-        bytes.extend(is_retry.then_some(RETRY));
+        if is_retry {
+            bytes.push(RETRY);
+        }
         TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
         Ok(Submission::Unsent { bytes: bytes.into(), content, kind: self.kind })
     }
@@ -378,76 +389,5 @@ impl SnapshotReads {
             .iter()
             .find(|read| !later.rows.holds(self.index, read))
             .map(|read| Contested::of(&read))
-    }
-}
-
-impl Contention<'_> {
-    /// Notes a conflict, and returns the wait queue to join before the next run, if any.
-    ///
-    /// One conflict is no reason to queue. When a row changes once, as a table's metadata row does, a whole burst of
-    /// writes is refused, and all of them can run again at the same time.
-    fn note_stale_read(&mut self, subject: Contested) -> Option<Contested> {
-        self.is_starving =
-            self.last_loss.replace(subject.clone()).is_some() && !subject.is_catalog_row();
-        let has_turn = self.turn.as_ref().is_some_and(|turn| turn.subject == subject);
-        (self.is_starving && !has_turn).then_some(subject)
-    }
-
-    /// The wait queue to join instead of submitting this run. Gives up a turn that the run does not need.
-    fn queue_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
-        if let Some(turn) = &mut self.turn {
-            if self.is_starving {
-                turn.note_conflict();
-            }
-            if self.is_starving || tx.contested().any(|subject| subject == turn.subject) {
-                turn.claim_priority();
-            } else {
-                self.release_turn();
-            }
-            return None;
-        }
-        let lost_again =
-            self.last_loss.as_ref().filter(|lost| tx.contested().any(|it| it == **lost));
-        let turns = &self.tables.shared().turns;
-        let Some(subject) = lost_again.cloned() else { return turns.first_busy(tx.contested()) };
-        self.turn = turns.try_take(subject.clone());
-        self.turn.is_none().then_some(subject)
-    }
-
-    fn priority_to_respect(&self, tx: &Tx<'_>) -> Option<Priority> {
-        let may_yield = self.turn.is_none() && !self.has_yielded;
-        may_yield.then(|| self.tables.shared().turns.first_priority(tx.written_rows()))?
-    }
-
-    /// Gives up its present turn first, so that two transactions never wait for each other.
-    async fn wait_for_turn(&mut self, subject: Contested) -> Result<(), TableError> {
-        self.release_turn();
-        let began = Instant::now();
-        // Boxed, to keep the future of every transaction small.
-        self.turn = Box::pin(self.tables.shared().turns.wait(subject)).await;
-        self.deadline = self.deadline.map(|deadline| deadline + began.elapsed());
-        match self.turn {
-            Some(_) => Ok(()),
-            None if self.tables.voters().leader.is_some() => Err(TableError::Contended),
-            None => Err(self.tables.trouble()),
-        }
-    }
-
-    fn on_conflict(&mut self) -> Result<(), TableError> {
-        if let Some(turn) = &self.turn {
-            turn.note_conflict();
-        }
-        let now = Instant::now();
-        if now < *self.deadline.get_or_insert(now + WAIT_MAX) {
-            Ok(())
-        } else {
-            Err(TableError::Contended)
-        }
-    }
-
-    fn release_turn(&mut self) {
-        if let Some(turn) = self.turn.take() {
-            turn.finish();
-        }
     }
 }

@@ -1,7 +1,7 @@
-//! The transactions of one node take turns at a busy row, instead of making each other run again.
+//! The transactions of one node queue at a busy row, instead of making each other run again.
 //!
 //! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
-//! that has not read the row joins no line. Once the line has had a conflict, it waits for the transaction whose turn it is.
+//! that has not read the row joins no line. Once the line has had a conflict, it waits for the first transaction in it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,7 +40,7 @@ struct Line {
     has_conflicts: AtomicBool,
 }
 
-/// Held by the first transaction of a line with conflicts, until its turn ends.
+/// Held by the first transaction of a line with conflicts, until it leaves the line.
 #[derive(Debug, Clone)]
 pub(super) struct Priority(watch::Receiver<()>);
 
@@ -98,12 +98,13 @@ impl Turns {
         rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(Priority::is_held)
     }
 
-    /// Takes the turn if nobody has it or waits for it.
+    /// Takes the first place if the line is empty.
     pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
-        Some(self.join(subject)).filter(|turn| turn.permit.is_some())
+        let turn = self.join(subject);
+        if turn.permit.is_some() { Some(turn) } else { None }
     }
 
-    /// Waits for the turn. Returns `None` if no earlier transaction of the line has finished for 5 s.
+    /// Waits for the first place. Returns `None` if no earlier transaction of the line has finished for 5 s.
     pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
         let mut turn = self.join(subject);
         if turn.permit.is_none() {
@@ -135,8 +136,10 @@ impl Turns {
 impl Turn<'_> {
     /// Makes the other writers of the row wait, if the line has had a conflict.
     pub(super) fn claim_priority(&mut self) {
-        let line = self.line.as_ref().filter(|line| line.has_conflicts.load(Ordering::Relaxed));
-        if let (Some(line), None) = (line, &self.priority) {
+        if let Some(line) = &self.line
+            && line.has_conflicts.load(Ordering::Relaxed)
+            && self.priority.is_none()
+        {
             let (sender, receiver) = watch::channel(());
             *line.priority.lock() = Some(Priority(receiver));
             self.priority = Some(sender);

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, HashSet};
 
+use starlings_runtime::service::Need;
 use starlings_runtime::{Incarnation, SpawnError};
 
 use super::*;

@@ -6,9 +6,11 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt as _;
 use syn::{Ident, ItemTrait, parse_quote};
 
+use super::actor_impl::wire;
+use super::message_queries::{call_items, method_names};
 use super::{
-    bound_fields, codec, context, message, message_ident, message_type, method_names, reference,
-    refuse, remote, unused_arm, variant, waiting, wire,
+    bound_fields, codec, context, message, message_ident, message_type, reference, remote,
+    unused_arm, variant, waiting,
 };
 use crate::parse::{Actor, Function, Interface, Kind, Method, proxy_ident};
 
@@ -140,7 +142,9 @@ fn proxy_type(proxy: &Actor) -> TokenStream {
     let (name, message) = (proxy_ident(&proxy.ident), message_type(proxy));
     let (generics, _, bounds) = proxy.block.generics.split_for_impl();
     let parameters = proxy.block.generics.type_params().map(|param| &param.ident);
-    let (refuse, method_names, wire) = (refuse(proxy), method_names(proxy), wire(proxy));
+    let call_items = call_items(proxy);
+    let method_names = method_names(proxy);
+    let wire = wire(proxy);
     let own_bounds = proxy.own_generics().where_clause;
     quote! {
         #[doc(hidden)]
@@ -167,7 +171,7 @@ fn proxy_type(proxy: &Actor) -> TokenStream {
                 match self.0 {}
             }
 
-            #refuse
+            #call_items
             #method_names
             #wire
         }

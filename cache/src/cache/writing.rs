@@ -1,0 +1,337 @@
+//! The methods that set a key's value or expiry. They encode the value before they lock the state machine.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::service::{Form, NAMED_FORM, StoreError, decode_kept, encode_named};
+
+use super::{Cache, CacheEntry, CacheError};
+use crate::proto::entry::Entry;
+use crate::proto::state::{KEYS_MAX, Put, PutError, VALUE_BYTES_MAX, check_sizes};
+
+impl Cache {
+    /// Sets a key in the local replica immediately, and sends the write to all other replicas.
+    ///
+    /// If two writes are concurrent, all replicas choose the same one: the later by hybrid logical clock (last writer
+    /// wins). A write always wins over the writes that its node had already seen.
+    ///
+    /// # Errors
+    /// `BadValue` if the value does not serialize, or omits a field through `#[serde(skip_serializing_if)]`. `Refused` if
+    /// a limit is exceeded, and `NotOpen` if the cache is closed. Nothing is changed.
+    pub fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<(), CacheError> {
+        self.put_value(key, value, None)
+    }
+
+    /// Like [`Cache::put`], but the entry expires after `ttl` on every replica, even if the nodes' clocks differ.
+    ///
+    /// # Errors
+    /// The same as [`Cache::put`].
+    pub fn put_with_ttl<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<(), CacheError> {
+        self.put_value(key, value, Some(ttl))
+    }
+
+    /// Sets a key. The entry expires after `ttl`, or never if `ttl` is `None`.
+    ///
+    /// # Errors
+    /// The same as [`Cache::put`].
+    #[doc(hidden)]
+    #[deprecated = "use `put_with_ttl`, or `put` for an entry that does not expire"]
+    pub fn put_for<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        self.put_value(key, value, ttl)
+    }
+
+    /// Puts a value with its field and variant names, regardless of the node's `named_values`. The shell uses this to
+    /// replace a named value.
+    #[doc(hidden)]
+    pub fn put_named(
+        &self,
+        key: &str,
+        value: &impl Serialize,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        let value = encode_named(value).map_err(CacheError::BadValue)?;
+        self.write(key.as_bytes(), &value, NAMED_FORM, ttl)
+    }
+
+    /// Encodes a value according to the node's `named_values` setting.
+    pub(super) fn encode<T: Serialize + ?Sized>(
+        &self,
+        value: &T,
+    ) -> Result<(Vec<u8>, Form), CacheError> {
+        self.driver.node().encode_stored(value, VALUE_BYTES_MAX, &[]).map_err(|error| match error {
+            StoreError::BadValue(why) => CacheError::BadValue(why),
+            StoreError::TooLarge { bytes } => PutError::ValueTooLong(bytes).into(),
+        })
+    }
+
+    fn put_value<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        let (value, form) = self.encode(value)?;
+        self.write(key.as_bytes(), &value, form, ttl)
+    }
+
+    /// Sets many keys. All entries are encoded and checked against the limits before the first one is written.
+    ///
+    /// # Errors
+    /// The same as [`Cache::put`].
+    pub fn put_all<K: AsRef<str>, T: Serialize>(
+        &self,
+        entries: impl IntoIterator<Item = (K, T)>,
+    ) -> Result<(), CacheError> {
+        let mut encoded = Vec::new();
+        for (key, value) in entries {
+            let (value, form) = self.encode(&value)?;
+            encoded.push(EncodedEntry { key, value, form });
+        }
+        self.check_limits(&encoded)?;
+
+        self.apply_all(encoded, |state, now, batch, outbox| {
+            for entry in batch {
+                let put = Put { value: &entry.value, form: entry.form, ttl: None };
+                state.put(now, entry.key(), &put, outbox)?;
+            }
+            Ok(())
+        })
+    }
+
+    fn check_limits<K: AsRef<str>>(&self, entries: &[EncodedEntry<K>]) -> Result<(), PutError> {
+        for entry in entries {
+            check_sizes(entry.key(), &entry.value)?;
+        }
+
+        // Looking up each key is needed only if the entries could fill the cache.
+        if self.table.len() + entries.len() > KEYS_MAX {
+            let new = entries.iter().filter(|entry| self.table.get(entry.key()).is_none());
+            if self.table.len() + new.count() > KEYS_MAX {
+                return Err(PutError::Full);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes an entry expire `ttl` from now, on every replica. Returns `false` if the key has no value, or is a counter.
+    ///
+    /// This counts as a write of the value that this node currently sees.
+    ///
+    /// # Errors
+    /// `NotOpen`.
+    pub fn set_ttl(&self, key: &str, ttl: Duration) -> Result<bool, CacheError> {
+        self.put_again(key, Some(ttl))
+    }
+
+    /// Like [`Cache::set_ttl`], but makes the entry never expire.
+    ///
+    /// # Errors
+    /// `NotOpen`.
+    pub fn clear_ttl(&self, key: &str) -> Result<bool, CacheError> {
+        self.put_again(key, None)
+    }
+
+    /// Makes an entry expire `ttl` from now, or never if `ttl` is `None`.
+    ///
+    /// # Errors
+    /// `NotOpen`.
+    #[doc(hidden)]
+    #[deprecated = "use `set_ttl`, or `clear_ttl` to remove the expiry"]
+    pub fn touch(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
+        self.put_again(key, ttl)
+    }
+
+    /// Writes the current value of a key with a new expiry, and retries if another write comes between.
+    fn put_again(&self, key: &str, ttl: Option<Duration>) -> Result<bool, CacheError> {
+        while let Some(entry) = self.table.get(key.as_bytes()) {
+            if entry.is_share() || entry.is_over(self.driver.now()) {
+                break;
+            }
+
+            let put = Put { value: entry.value(), form: entry.form(), ttl };
+            let is_replaced = self.apply(|state, now, outbox| {
+                state.replace(now, entry.key(), Some(&entry), &put, outbox)
+            })??;
+            if is_replaced {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Like [`Cache::put`], for a key and a value that are raw bytes.
+    ///
+    /// # Errors
+    /// `Refused` and `NotOpen`; nothing is changed.
+    pub fn put_bytes(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        self.write(key, value, 0, ttl)
+    }
+
+    pub(super) fn write(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        form: Form,
+        ttl: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        let put = Put { value, form, ttl };
+        Ok(self.apply(|state, now, outbox| state.put(now, key, &put, outbox))??)
+    }
+
+    /// Sets a key only if it has no value on this node. Returns `false` if it has one.
+    ///
+    /// This is atomic only on this node. If two nodes call it concurrently, both may succeed, and the later write wins.
+    /// So it detects a duplicate request only if both reach the same node. To detect every duplicate, use a table.
+    ///
+    /// # Errors
+    /// The same as [`Cache::put`].
+    pub fn put_if_absent<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+    ) -> Result<bool, CacheError> {
+        let (value, form) = self.encode(value)?;
+        self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: None })
+    }
+
+    /// Like [`Cache::put_if_absent`], but the entry expires after `ttl`. Use it to detect duplicate requests:
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn f(cache: &starlings_cache::Cache, id: &str) -> Result<(), starlings_cache::CacheError> {
+    /// if cache.put_if_absent_with_ttl(id, &true, Duration::from_secs(3600))? {
+    ///     println!("{id} is carried out once");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The same as [`Cache::put`].
+    pub fn put_if_absent_with_ttl<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<bool, CacheError> {
+        let (value, form) = self.encode(value)?;
+        self.write_new(key.as_bytes(), &Put { value: &value, form, ttl: Some(ttl) })
+    }
+
+    /// The earlier name of [`Self::put_if_absent_with_ttl`].
+    #[doc(hidden)]
+    #[deprecated = "renamed to `put_if_absent_with_ttl`"]
+    pub fn put_if_absent_for<T: Serialize + ?Sized>(
+        &self,
+        key: &str,
+        value: &T,
+        ttl: Duration,
+    ) -> Result<bool, CacheError> {
+        self.put_if_absent_with_ttl(key, value, ttl)
+    }
+
+    /// Like [`Cache::put_if_absent`], for raw bytes.
+    ///
+    /// # Errors
+    /// The same as [`Cache::put_bytes`].
+    pub fn put_bytes_if_absent(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        ttl: Option<Duration>,
+    ) -> Result<bool, CacheError> {
+        self.write_new(key, &Put { value, form: 0, ttl })
+    }
+
+    fn write_new(&self, key: &[u8], put: &Put<'_>) -> Result<bool, CacheError> {
+        Ok(self.apply(|state, now, outbox| state.replace(now, key, None, put, outbox))??)
+    }
+
+    /// Replaces a value with the result of `change`, atomically on this node, and returns that result.
+    ///
+    /// If `change` returns `None`, the key is removed. `change` may run more than once, because others may write to the
+    /// key meanwhile. The entry keeps its remaining time to live.
+    ///
+    /// A counter stays a counter: the difference is added to it, as by [`Cache::increment`].
+    ///
+    /// # Errors
+    /// The errors of [`Cache::put`], and `BadValue` if the stored value is not a `T`. For a counter, the errors of
+    /// [`Cache::increment`].
+    pub fn update<T: Serialize + DeserializeOwned>(
+        &self,
+        key: &str,
+        mut change: impl FnMut(Option<T>) -> Option<T>,
+    ) -> Result<Option<T>, CacheError> {
+        loop {
+            let before = self.find(key.as_bytes());
+            let current = match &before {
+                Some(entry) => Some(CacheEntry(entry.clone()).read()?),
+                None => None,
+            };
+            let after = change(current);
+
+            // `change` ran without the lock, so its result applies only if the entry is still the same.
+            let is_done = match (&before, &after) {
+                (_, Some(value)) => self.replace_entry(key, before.as_ref(), value)?,
+                (Some(before), None) => self.remove_entry(before)?,
+                (None, None) => true,
+            };
+            if is_done {
+                return Ok(after);
+            }
+        }
+    }
+
+    /// Sets a key and keeps its expiry. Returns `false` if `before` is not its current entry.
+    fn replace_entry<T: Serialize>(
+        &self,
+        key: &str,
+        before: Option<&Entry>,
+        value: &T,
+    ) -> Result<bool, CacheError> {
+        let (value, form) = self.encode(value)?;
+        if let Some(counter) = before
+            && counter.is_share()
+        {
+            let sum = decode_kept(&value, form).map_err(CacheError::BadValue)?;
+            return self.count_to(counter, sum);
+        }
+
+        let end = before.and_then(Entry::end);
+        let is_replaced = self.apply(|state, now, outbox| {
+            let ttl = end.map(|end| end.saturating_sub(now.at));
+            let put = Put { value: &value, form, ttl };
+            state.replace(now, key.as_bytes(), before, &put, outbox)
+        })??;
+        Ok(is_replaced)
+    }
+}
+
+/// An entry of [`Cache::put_all`] that is ready to be written.
+struct EncodedEntry<K> {
+    key: K,
+    value: Vec<u8>,
+    form: Form,
+}
+
+impl<K: AsRef<str>> EncodedEntry<K> {
+    fn key(&self) -> &[u8] {
+        self.key.as_ref().as_bytes()
+    }
+}

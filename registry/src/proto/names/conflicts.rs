@@ -1,0 +1,167 @@
+//! Ranks the claims to a name, withdraws a local claim that has lost, and relays the conflicts that last.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_replication::proto::Output;
+use starlings_runtime::ordered::OrdSet;
+
+use super::claims::{Claims, Owner, Source};
+use super::{Claim, Event, Fact, Outbox, RELAY_AFTER, SEEN_BY, SEEN_MAX, Seen, State};
+use crate::key::Key;
+
+impl State {
+    /// Returns a claim's seniority level, as far as this node knows it.
+    #[must_use]
+    pub fn level(&self, owner: &Owner) -> u8 {
+        let node = owner.pid.instance();
+        let marks =
+            if node == self.me() { Some(self.seniority.marks()) } else { self.marks.get(node) };
+        let Some(marks) = marks else { return owner.claim.level_min };
+        marks.level(owner.claim.order).max(owner.claim.level_min)
+    }
+
+    /// Re-ranks all conflicting claims, after levels or the set of connected nodes have changed.
+    pub(super) fn rerank_conflicts(&mut self, now: Duration, outbox: &mut Outbox) {
+        let names = self.contested.keys().chain(&self.relayed).chain(&self.relayed_by_others);
+        let names: OrdSet<Key> = names.cloned().collect();
+        for name in names {
+            self.change(now, &name, outbox, |_| {});
+        }
+    }
+
+    /// Edits the claims to a name, re-ranks them, and acts on a change of owner.
+    pub(super) fn change(
+        &mut self,
+        now: Duration,
+        name: &Key,
+        outbox: &mut Outbox,
+        edit: impl FnOnce(&mut Claims),
+    ) {
+        // The claims are taken out of the map, because ranking them reads the rest of the state.
+        let mut claims = self.names.get_mut(name).map(std::mem::take).unwrap_or_default();
+        let before =
+            claims.last_winner().map(|owner| (owner.pid.clone(), Arc::clone(owner.home())));
+        edit(&mut claims);
+        claims
+            .sort(&|owner| self.is_counted(owner), &|owner| (self.level(owner), owner.claim.order));
+
+        let after = claims.owner().map(|owner| (owner.pid.clone(), Arc::clone(owner.home())));
+        let is_same = match (&before, &after) {
+            (Some((pid, by)), Some((other, by_other))) => pid == other && Arc::ptr_eq(by, by_other),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        if after.is_some() {
+            self.forget_finish(name);
+        }
+        if !is_same {
+            outbox.push(Output::Event(Event::Changed { name: name.clone(), owner: after }));
+        }
+
+        let beaten = claims.beaten(self.me()).cloned();
+        self.track_conflict(now, name, &claims);
+        self.store_claims(name, claims);
+
+        if !is_same {
+            self.route_values(name);
+        }
+        if let Some(beaten) = beaten {
+            self.yield_to_winner(now, name, &beaten, outbox);
+        }
+    }
+
+    /// Whether a claim takes part in the ranking.
+    fn is_counted(&self, owner: &Owner) -> bool {
+        match &owner.source {
+            Source::Direct(home) => !home.is_gone(),
+            // A relayed claim is ignored if its own node is connected, since that node's facts are more recent.
+            Source::Seen(by) => !by.is_gone() && self.facts.home(owner.pid.instance()).is_none(),
+        }
+    }
+
+    fn store_claims(&mut self, name: &Key, claims: Claims) {
+        if claims.is_empty() {
+            self.names.remove(name);
+        } else if let Some(slot) = self.names.get_mut(name) {
+            *slot = claims;
+        } else {
+            self.names.insert(name.clone(), claims);
+        }
+    }
+
+    /// Withdraws a claim of this node that a greater one has beaten, and reports it.
+    fn yield_to_winner(&mut self, now: Duration, name: &Key, own: &Owner, outbox: &mut Outbox) {
+        let Some(winner) = self.whereis(name).cloned() else {
+            return;
+        };
+        self.withdraw(now, &(own.pid.serial(), name.clone()), outbox);
+
+        let name = name.clone();
+        let event = if winner.claim.has_moved(own) {
+            Event::Moved { name, from: own.pid.clone(), to: winner.pid }
+        } else {
+            Event::Conflict { name, loser: own.pid.clone(), winner: winner.pid }
+        };
+        outbox.push(Output::Event(event));
+    }
+
+    /// Tracks whether a name is in conflict, and updates the claims that this node relays for it.
+    fn track_conflict(&mut self, now: Duration, name: &Key, claims: &Claims) {
+        if claims.are_of_several_nodes() {
+            self.contested.entry(name.clone()).or_insert(now);
+        } else if !self.contested.is_empty() {
+            self.contested.remove(name);
+        }
+
+        if !claims.has_seen() && !self.relayed_by_others.is_empty() {
+            self.relayed_by_others.remove(name);
+        }
+        if self.relayed.contains(name) {
+            self.relay(name, claims);
+        }
+    }
+
+    /// Publishes the claims that other nodes have made to a name, or stops relaying the name if there are none.
+    fn relay(&mut self, name: &Key, claims: &Claims) {
+        // Receivers already know this node's own claims.
+        let of_others = claims.direct().filter(|owner| owner.pid.instance() != self.me());
+        let mut seen = Vec::new();
+        for owner in of_others.take(SEEN_MAX) {
+            seen.push(Seen {
+                node: owner.pid.instance().clone(),
+                serial: owner.pid.serial(),
+                claim: Claim { level_min: self.level(owner), ..owner.claim.clone() },
+            });
+        }
+
+        let key = (SEEN_BY, name.clone());
+        if seen.is_empty() {
+            let _ = self.facts.put(key, None);
+            self.relayed.remove(name);
+        } else {
+            // A node that has reached its limit on facts relays nothing for this name.
+            let _ = self.facts.put(key, Some(Fact::Seen(seen)));
+        }
+    }
+
+    /// Starts relaying the conflicts that have lasted for [`RELAY_AFTER`].
+    pub(super) fn begin_due_relays(&mut self, now: Duration, outbox: &mut Outbox) {
+        let mut due = Vec::new();
+        for (name, since) in &self.contested {
+            if *since + RELAY_AFTER <= now && !self.relayed.contains(name) {
+                due.push(name.clone());
+            }
+        }
+
+        for name in due {
+            self.relayed.insert(name.clone());
+            self.change(now, &name, outbox, |_| {});
+        }
+    }
+
+    pub(super) fn next_relay_at(&self) -> Option<Duration> {
+        let waiting = self.contested.iter().filter(|(name, _)| !self.relayed.contains(*name));
+        waiting.map(|(_, since)| *since + RELAY_AFTER).min()
+    }
+}
