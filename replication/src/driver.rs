@@ -320,7 +320,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
     ) -> Result<T, Closed> {
         // Checked under the lock, so that `Input::Leaving` comes after every accepted command.
-        self.apply(|machine, now, outbox| self.check_open().map(|()| act(machine, now, outbox)))
+        self.apply(|machine, now, outbox| {
+            self.check_open()?;
+            Ok(act(machine, now, outbox))
+        })
     }
 
     /// Like [`Driver::command`], but wakes the server only if the command has brought the machine's deadline forward. Use
@@ -337,6 +340,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             self.effects.on_handled(&self.node, machine);
             Ok((result, deadline(machine) < before))
         })?;
+
         if is_due_earlier {
             self.poke();
         }
@@ -439,10 +443,12 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         if self.is_poked.load(Ordering::Acquire) || self.is_poked.swap(true, Ordering::AcqRel) {
             return;
         }
+
         let next = Duration::from_micros(self.ran_at.load(Ordering::Acquire)) + S::RUN_INTERVAL_MIN;
         if next <= self.started.elapsed() {
             return poke(&self.node, &self.name);
         }
+
         let node = self.node.clone();
         let name = self.name.clone();
         self.burst
@@ -456,7 +462,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     fn on_message(&self, from: &NodeInstance, message: Message<'_>) {
         if message.number == NOT_KNOWN {
-            let number = message.read::<u32>().map_or(NOT_KNOWN, |(number, _)| number);
+            let number = match message.read::<u32>() {
+                Some((number, _)) => number,
+                None => NOT_KNOWN,
+            };
             let why = "the peer runs a different release, and does not understand a message that this node sent";
             return self.report(&from.node, number, why);
         }

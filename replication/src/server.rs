@@ -95,12 +95,14 @@ pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError>
     let system = node.system().ok_or(StartChildError::Failed(SpawnError::ShuttingDown))?;
     let system = node.pid::<Supervisor>(system);
     let child = child.id_within("added/");
+
     if node.is_closing() {
         // A service that started this late could be missed when the node's services leave.
         let children = system.which_children().await.map_err(|_| StartChildError::NoSupervisor)?;
-        let runs = children.iter().any(|it| child.has_id(&it.id) && it.pid.is_some());
+        let runs = children.iter().any(|info| child.has_id(&info.id) && info.pid.is_some());
         return if runs { Ok(()) } else { Err(StartChildError::Failed(SpawnError::ShuttingDown)) };
     }
+
     let id = match system.start_child(child).await {
         Err(StartChildError::Refused(ChildError::AlreadyPresent(id))) => id,
         started => return started.map(drop),
@@ -185,6 +187,7 @@ pub(crate) fn ask_on<'a>(
             let call = |server: Pid<Server>| server.ask(Origin::of(node), question.clone());
             return call_named(node, to, name, call).await;
         }
+
         let call = |server: Pid<ServerApart>| server.ask(Origin::of(node), question.clone());
         // Use tokio's timer, because the node's timers run on the program's threads, which may be blocked.
         let answer = tokio::time::timeout(CALL_TIMEOUT_DEFAULT, call_named(node, to, name, call));
@@ -206,6 +209,7 @@ async fn call_named<A: Actor>(
             answer => return answer,
         }
     }
+
     let server = node.on(to).named::<A>(name).await?;
     services.note_server(name, server.any());
     call(server).await
@@ -287,15 +291,19 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
         let node = own.clone();
         let reason = reason.clone();
         own.run(async move {
-            let is_own =
-                || node.actor_info(&stopped).is_some_and(|it| it.parent.as_ref() == node.system());
-            if reason == ExitReason::Shutdown && node.is_leaving() && is_own() {
-                // The first server that the node stops makes all services leave, so that they share one deadline.
-                Services::of(&node).leave().await;
-            } else if reason == ExitReason::Shutdown {
-                leave(&node, &[service]).await;
+            if reason == ExitReason::Shutdown {
+                if node.is_leaving() && is_system_child(&node, &stopped) {
+                    // The first server that the node stops makes all services leave, so that they share one deadline.
+                    Services::of(&node).leave().await;
+                } else {
+                    leave(&node, &[service]).await;
+                }
             }
             node.stop(&stopped, reason);
         });
     });
+}
+
+fn is_system_child(node: &Node, pid: &AnyPid) -> bool {
+    node.actor_info(pid).is_some_and(|info| info.parent.as_ref() == node.system())
 }

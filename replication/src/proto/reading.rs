@@ -57,9 +57,11 @@ impl Reading {
     ) -> Option<Changes<K, V>> {
         let mut rest = message.body;
         let (span, _) = postcard::take_from_bytes::<Span>(take_bytes(&mut rest)?).ok()?;
-        let mut changes = Changes { starts_over: false, items: Vec::new(), skipped: 0 };
+
         let starts_over = self.as_of.is_some_and(|as_of| self.change.max(as_of) < span.floor);
         let change = if starts_over { 0 } else { self.change };
+        let mut changes = Changes { starts_over, items: Vec::new(), skipped: 0 };
+
         if span.from > change {
             // A gap triggers an immediate report only once, until the missing changes have arrived.
             if !self.has_gap || starts_over {
@@ -67,45 +69,41 @@ impl Reading {
                 self.ack_at = Some(now);
             }
         } else if span.to > change {
-            while !rest.is_empty() {
-                let key = take_bytes(&mut rest)?;
-                let value = match take_number(&mut rest)?.checked_sub(1) {
-                    None => None,
-                    Some(len) => {
-                        let (value, remaining) =
-                            rest.split_at_checked(usize::try_from(len).ok()?)?;
-                        rest = remaining;
-                        Some(value)
-                    }
-                };
-                let Ok((key, _)) = postcard::take_from_bytes(key) else {
-                    changes.skipped += 1;
-                    continue;
-                };
-                let known = value.and_then(|value| postcard::take_from_bytes(value).ok());
-                changes.skipped += usize::from(value.is_some() && known.is_none());
-                changes.items.push((key, known.map(|(value, _)| value)));
-            }
+            changes.read_items(rest)?;
             self.has_gap = false;
-            self.unacked_bytes += message.body.len();
-            let is_much = self.unacked_bytes >= ACK_BYTES;
-            let due = if is_much { now } else { now + ACK_WAIT };
-            self.ack_at = Some(self.ack_at.map_or(due, |at| at.min(due)));
+            self.schedule_ack(now, message.body.len());
         } else {
             // Nothing new: the first batch of an empty feed, or one whose acknowledgement was lost.
-            self.has_gap &= span.last > 0;
+            if span.last == 0 {
+                self.has_gap = false;
+            }
             self.ack_at = Some(now);
         }
-        changes.starts_over = starts_over;
-        self.change = change;
-        self.as_of = self.as_of.filter(|_| !starts_over);
+
+        if starts_over {
+            self.change = 0;
+            self.as_of = None;
+        }
         if span.from <= change && change < span.to {
             self.change = span.to;
-            self.as_of = Some(self.as_of.map_or(span.last, |as_of| as_of.min(span.last)));
+            if self.as_of.is_none_or(|as_of| span.last < as_of) {
+                self.as_of = Some(span.last);
+            }
         }
+
         let goal = *self.goal.get_or_insert(span.last);
-        self.is_whole |= span.from <= change && self.change >= goal;
+        if span.from <= change && self.change >= goal {
+            self.is_whole = true;
+        }
         Some(changes)
+    }
+
+    fn schedule_ack(&mut self, now: Duration, bytes: usize) {
+        self.unacked_bytes += bytes;
+        let due = if self.unacked_bytes >= ACK_BYTES { now } else { now + ACK_WAIT };
+        if self.ack_at.is_none_or(|at| due < at) {
+            self.ack_at = Some(due);
+        }
     }
 
     /// Schedules a request for everything at `at`, repeated until changes arrive. The changes that the other node
@@ -128,10 +126,41 @@ impl Reading {
 
     /// The acknowledgement, if one is due.
     pub fn have(&mut self, now: Duration) -> Option<Have> {
-        self.ack_at.filter(|at| *at <= now)?;
+        if self.ack_at? > now {
+            return None;
+        }
+
         // Repeat the report of a gap: it may be lost, and the other node may have nothing in flight that it would resend.
         self.ack_at = self.has_gap.then_some(now + RETRY_MIN);
         self.unacked_bytes = 0;
         Some(Have { change: self.change, has_gap: self.has_gap })
+    }
+}
+
+impl<K: DeserializeOwned, V: DeserializeOwned> Changes<K, V> {
+    /// Decodes the items of a batch. Returns `None` if their framing is malformed.
+    fn read_items(&mut self, mut rest: &[u8]) -> Option<()> {
+        while !rest.is_empty() {
+            let key = take_bytes(&mut rest)?;
+            // A length of 0 marks a removal, so the length of a value is written plus one.
+            let mut bytes = None;
+            if let Some(len) = take_number(&mut rest)?.checked_sub(1) {
+                bytes = Some(rest.split_off(..usize::try_from(len).ok()?)?);
+            }
+
+            let Ok((key, _)) = postcard::take_from_bytes(key) else {
+                self.skipped += 1;
+                continue;
+            };
+            let mut value = None;
+            if let Some(bytes) = bytes {
+                match postcard::take_from_bytes(bytes) {
+                    Ok((decoded, _)) => value = Some(decoded),
+                    Err(_) => self.skipped += 1,
+                }
+            }
+            self.items.push((key, value));
+        }
+        Some(())
     }
 }
