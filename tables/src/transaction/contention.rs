@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::Tx;
-use super::turns::{Contested, Priority, Turn};
+use super::row_queue::{Contested, Priority, Turn};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::service::Tables;

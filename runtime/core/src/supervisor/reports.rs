@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::send_event;
-use crate::actor::info::Info;
+use crate::actor::events::Info;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input};
@@ -97,7 +97,7 @@ impl Reports {
         Reporter { reports: self.clone(), key, is_done: false }
     }
 
-    /// Reports a successful start, and then releases the child's exit, which `proto::bonds` has held back.
+    /// Reports a successful start, and then releases the child's exit, which `proto::links` has held back.
     fn push_started(&self, key: ChildKey, pid: &AnyPid) {
         let Shared { queue, notify, is_started_urgent } = &*self.shared;
         queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));

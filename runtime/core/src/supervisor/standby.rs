@@ -1,13 +1,13 @@
-//! The driver of the standby election (`proto::supervision::turns`). It publishes the supervisor as a candidate for the
+//! The driver of the standby election (`proto::supervision::election`). It publishes the supervisor as a candidate for the
 //! cluster names of its children, watches those names, and starts a standby when its turn has come.
 
 use super::Supervisor;
 use super::reports::Report;
 use crate::actor::context::Cx;
+use crate::diagnostics::journal::Topic;
 use crate::error::SpawnError;
-use crate::node::journal::Topic;
-use crate::node::phases::Phase;
 use crate::node::registry::{Candidacy, RegistryPort};
+use crate::node::shutdown::phases::Phase;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, ChildKey, Input, Sight, Standing, Turns};
 

@@ -1,0 +1,215 @@
+//! What an instance of a durable actor keeps in memory, and how it is passed to the writer.
+//!
+//! Invariant: each write is the whole state and the whole ledger. The writer takes both under the instance's lock, under which a
+//! handler's changes are added as a whole, together with the jobs and rows of all those handlers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::BoxFuture;
+use tokio::time::timeout;
+
+use super::backlog::Backlogs;
+use super::embedded::Marker;
+use super::expiry::StoreClock;
+use super::idempotency::Requests;
+use super::inbox::Inbox;
+use super::ledger::{Address, Answer, Ledger};
+use super::marks::RecentReleases;
+use super::record::join;
+use super::stored::millis;
+use super::sweep::SWEEP_INTERVAL;
+use super::waking::Receiver;
+use super::wire::{LineId, Message, Ticket};
+use crate::state::commit::{Change, StateWrite};
+use crate::state::fields::UnknownFields;
+use crate::state::instance::{Instance, State};
+use crate::transaction::Encoded;
+
+/// Most bytes of the jobs of one handler. When the commits that are not stored have as many in jobs and rows, the actor begins no
+/// further message, so that one write always fits into a transaction.
+pub(super) const CHANGES_BYTES_MAX: usize = 512 << 10;
+
+/// The bookkeeping of one instance of a durable actor.
+#[derive(Default)]
+pub(crate) struct Book {
+    /// The outbox and the request IDs, if the store has the format of 0.1.4.
+    pub(super) ledger: Ledger,
+    /// The state as of the latest commit, or `None` while the actor has its first state and that is not stored.
+    pub(super) state: Option<Encoded>,
+    /// The state that `init` has returned.
+    pub(super) first: Encoded,
+    /// The fields in `state` that this build does not know.
+    pub(super) unknown: Option<Box<UnknownFields>>,
+    pub(super) releases: RecentReleases,
+    /// Whether the ledger has changes that are in no commit.
+    pub(super) is_dirty: bool,
+    /// The bytes of the jobs and rows that were added since all commits were last stored.
+    pub(super) changes_bytes: usize,
+    pub(super) staged: Staged,
+    /// The reminders that are being delivered: oldest first, and at most one for each job.
+    pub(super) tickets: Vec<Ticket>,
+    pub(super) marker: Marker,
+    /// The actor types to which this one sends.
+    pub(super) receivers: &'static [Receiver],
+    /// Set if the instance uses rows. Its ledger is then empty.
+    pub(super) in_rows: Option<Arc<InRows>>,
+    pub(super) inbox: Inbox,
+    /// The idempotent calls that wait for a lookup, and the recently added request IDs.
+    pub(super) requests: Requests,
+    /// Set until the instance exits.
+    pub(super) resume: Option<Resume>,
+    /// How many `Resume` requests the actor has handled.
+    pub(super) resume_count: u64,
+}
+
+/// What an instance needs if its store keeps messages and request IDs as rows.
+pub(super) struct InRows {
+    /// The actor's own type.
+    pub(super) receiver: Receiver,
+    /// For how long a request ID is kept.
+    pub(super) retention: Duration,
+    /// The clock by which request IDs expire.
+    pub(super) clock: Arc<StoreClock>,
+    pub(super) backlogs: Arc<Backlogs>,
+}
+
+/// Puts `Request::Resume` into the instance's own mailbox. Returns `false` if that is closed.
+pub(super) type Resume = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
+
+/// What a commit records about the message that its handler has applied.
+#[derive(Debug)]
+pub enum Receipt {
+    /// An ordinary cast or an event, which a rollback loses.
+    None,
+    /// An ordinary call. Nothing is recorded either.
+    Reply,
+    /// A durable send, as its line and its number.
+    Mark(LineId, u64),
+    /// A durable send, as the key of its row.
+    Row(Vec<u8>),
+    /// An idempotent call.
+    Answer(Answer),
+}
+
+/// What the running handler has asked for.
+#[derive(Default)]
+pub(super) struct Staged {
+    pub(super) sends: Vec<(Address, Message)>,
+    /// The changes of jobs and reminders.
+    pub(super) changes: Vec<Change>,
+    pub(super) changes_bytes: usize,
+    /// Whether it has called `clear_state`.
+    pub(super) clears: bool,
+    /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
+    pub(super) is_declined: bool,
+    /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
+    pub(super) ending: Option<Change>,
+    /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
+    pub(super) has_effects: bool,
+}
+
+impl Book {
+    /// The state to which a rollback returns.
+    pub(super) fn current(&self) -> &Encoded {
+        self.state.as_ref().unwrap_or(&self.first)
+    }
+
+    pub(super) fn state_bytes(&self) -> usize {
+        let (bytes, _form) = self.current();
+        bytes.len()
+    }
+
+    /// An upper bound on the bytes of the next write.
+    pub(crate) fn bytes(&self) -> usize {
+        self.state_bytes() + self.ledger.sizes.all + self.changes_bytes
+    }
+
+    /// Encodes the value for a write, which stands for all commits so far.
+    pub(crate) fn encode(&mut self) -> StateWrite {
+        let ledger = self.encode_ledger();
+        if let Some(value) = join(self.state.as_ref(), &ledger) {
+            return StateWrite::Save(value);
+        }
+
+        // The record keeps its owner until the instance exits. After a crash, the marker lets a host find and remove it.
+        self.marker.is_needed = true;
+        StateWrite::Remove
+    }
+}
+
+impl State {
+    pub(super) fn book(&mut self) -> &mut Book {
+        self.durable.get_or_insert_default()
+    }
+
+    /// Whether the actor must wait for its writer before it begins a message.
+    pub(crate) fn is_full(&self) -> bool {
+        if self.output.is_full() {
+            return true;
+        }
+
+        let Some(book) = &self.durable else { return false };
+        let is_writing = !self.is_all_stored() && !self.output.has_failed();
+        is_writing && book.changes_bytes >= CHANGES_BYTES_MAX
+    }
+
+    pub(super) const fn is_all_stored(&self) -> bool {
+        self.output.is_durable(self.output.persisted())
+    }
+}
+
+impl Instance {
+    pub(super) fn in_rows(&self) -> Option<Arc<InRows>> {
+        self.state.lock().book().in_rows.clone()
+    }
+
+    /// Lets the actor handle what a task has read for it. Returns `false` if the actor takes no more messages.
+    pub(super) async fn resume_until(&self, is_done: fn(&Book) -> bool) -> bool {
+        loop {
+            let (resume, count) = {
+                let mut state = self.state.lock();
+                let book = state.book();
+                if is_done(book) {
+                    return true;
+                }
+                (book.resume.clone(), book.resume_count)
+            };
+
+            let Some(resume) = resume else { return false };
+            if !resume().await {
+                return false;
+            }
+
+            // The overflow policy of the mailbox may drop the message.
+            let handled = self.until(|state| match &state.durable {
+                Some(book) => state.has_exited || book.resume_count != count,
+                None => true,
+            });
+            let _ = timeout(SWEEP_INTERVAL, handled).await;
+        }
+    }
+
+    /// Commits what is left and returns the waiting calls, before the instance exits.
+    pub(crate) fn close_book(self: &Arc<Self>) {
+        self.commit_ledger();
+        // The closure is dropped outside the lock.
+        let _resume = self.state.lock().book().resume.take();
+        self.return_calls();
+    }
+
+    /// Waits for the outcome of the commit with this number.
+    pub(super) async fn is_stored(&self, number: u64) -> bool {
+        self.until(|state| {
+            let will_never_begin = state.has_exited && state.output.persisted() < number;
+            state.output.is_durable(number) || state.output.has_failed() || will_never_begin
+        })
+        .await;
+
+        self.state.lock().output.is_durable(number)
+    }
+
+    pub(super) fn wall_clock_ms(&self) -> u64 {
+        millis(self.tables.node().platform().wall_clock())
+    }
+}

@@ -1,0 +1,297 @@
+//! The hidden method of a durable actor, through which durable sends, idempotent calls and reminders arrive.
+//!
+//! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
+
+use bytes::Bytes;
+use starlings_runtime::service::{
+    BoxedReply, Form, HoldingEffects, NAMED_FORM, catch_handler, encode_with,
+};
+use starlings_runtime::{CallError, Cx, Reply};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::idempotency::{self, Call};
+use super::in_memory::Receipt;
+use super::ledger::Answer;
+use super::stored::{MESSAGES, Origin};
+use super::turn::{decline_if, end_turn, instance_of, method_name};
+use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
+use super::{Durable, embedded, local_calls, marks, receiving};
+
+/// Most stored messages that an actor handles before the next message of its mailbox.
+const RESUME_LEN_MAX: usize = 64;
+
+/// Answers an encoded `Request`.
+pub async fn serve<A: Durable>(
+    actor: &mut A,
+    request: &[u8],
+    reply: Reply<Bytes>,
+    cx: &mut Cx<A>,
+) -> starlings_runtime::Result<()> {
+    let Ok(request) = postcard::from_bytes(request) else {
+        respond(reply, &Response::Refused("the request is that of a later release".to_owned()));
+        return Ok(());
+    };
+    let instance = instance_of(cx);
+    let has_rows = instance.in_rows().is_some();
+
+    let response = match request {
+        Request::Call { request_id, message } => {
+            let call = Call { request_id, message, due: None, reply };
+            return on_call(actor, cx, call).await;
+        }
+
+        // Messages in the actor's inbox.
+        Request::Read { channels } => {
+            if has_rows {
+                instance.on_woken(channels);
+            }
+            Response::Done
+        }
+        Request::Resume => resume(actor, cx).await?,
+
+        // Reminders.
+        Request::Watch(ticket) => instance.watch(ticket),
+        Request::Remind { due, call } => match call {
+            ReminderCall::None => instance.end_reminder(&due),
+            ReminderCall::Plain(message) => {
+                apply_reminder(actor, cx, &due, &message, &|_| Receipt::Reply)
+            }
+            ReminderCall::Idempotent { request_id, message } => {
+                let call = Call { request_id, message, due: Some(due), reply };
+                return on_call(actor, cx, call).await;
+            }
+            ReminderCall::Local => apply_local_reminder(actor, cx, &due),
+        },
+
+        // Messages from a sender that has another store, or whose store has the format of 0.1.4.
+        Request::Find { key } => {
+            match Box::pin(instance.tables.find_row_if_switched(MESSAGES, key)).await {
+                Ok(None) => Response::Missing { host: cx.node().instance().clone() },
+                Ok(Some(_)) | Err(_) => Response::Done,
+            }
+        }
+        Request::Relay { host, .. } if host != *cx.node().instance() => Response::NotBegun,
+        Request::Relay { line, stamp, number, message, .. } => {
+            deliver(actor, cx, Origin { line, number }, stamp, &[message]).await
+        }
+        Request::Deliver { line, stamp, first, messages } => {
+            deliver(actor, cx, Origin { line, number: first }, stamp, &messages).await
+        }
+        Request::Release { line, stamp } if has_rows => {
+            Box::pin(instance.release_mark(line, stamp)).await.unwrap_or_else(|refusal| refusal)
+        }
+        Request::Release { line, stamp } => {
+            embedded::release(&instance, line, stamp, reply);
+            return Ok(());
+        }
+
+        // The actor's own outbox, in the format of 0.1.4.
+        Request::Wake { marker } => embedded::wake(&instance, marker),
+        Request::Repair { line, number, discards } => {
+            embedded::repair(&instance, line, number, discards)
+        }
+    };
+
+    respond(reply, &response);
+    Ok(())
+}
+
+fn respond(reply: Reply<Bytes>, response: &Response) {
+    reply.send(encode(response).into());
+}
+
+/// Handles a call with an idempotency key.
+async fn on_call<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    call: Call,
+) -> starlings_runtime::Result<()> {
+    let instance = instance_of(cx);
+    if instance.in_rows().is_some() {
+        return idempotency::on_call(&instance, actor, cx, call).await;
+    }
+
+    let response = embedded::call(actor, cx, &call);
+    respond(call.reply, &response);
+    Ok(())
+}
+
+/// Applies consecutive messages of one sender, except those that were applied before.
+async fn deliver<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    first: Origin,
+    stamp: u64,
+    messages: &[Message],
+) -> Response {
+    let outcome = if instance_of(cx).in_rows().is_some() {
+        Box::pin(marks::deliver(actor, cx, first, stamp, messages)).await
+    } else {
+        embedded::deliver(actor, cx, (first.line, stamp), first.number, messages)
+    };
+    outcome.unwrap_or_else(|refusal| refusal)
+}
+
+/// Handles the queued calls, and the messages that were read.
+async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime::Result<Response> {
+    idempotency::answer_queued_calls(actor, cx).await?;
+
+    let instance = instance_of(cx);
+    for _ in 0..RESUME_LEN_MAX {
+        // An event from `continue_with` must run before the next message.
+        let must_pause = cx.has_next_event() || instance.state.lock().is_full();
+        if must_pause || !receiving::handle_next(&instance, actor, cx) {
+            break;
+        }
+    }
+
+    // The task that reads the inbox sends another `Resume` if messages are left.
+    instance.state.lock().book().resume_count += 1;
+    instance.changed.notify_waiters();
+    Ok(Response::Done)
+}
+
+/// Runs the handler of a call whose request ID is new.
+pub(super) fn apply_call<A: Durable>(actor: &mut A, cx: &mut Cx<A>, call: &Call) -> Response {
+    let digest = digest(&call.message);
+    let receipt_for = |reply| {
+        Receipt::Answer(Answer { request_id: call.request_id.clone(), digest, reply, at: 0 })
+    };
+
+    if let Some(due) = &call.due {
+        return apply_reminder(actor, cx, due, &call.message, &receipt_for);
+    }
+    match apply(actor, cx, &call.message, &mut |reply, _is_err| receipt_for(reply)) {
+        Ok(reply) => Response::Reply(reply),
+        Err(refusal) => refusal,
+    }
+}
+
+/// Runs the handler of a reminder, unless the reminder has changed since its worker has read it.
+fn apply_reminder<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    due: &Due,
+    message: &Message,
+    receipt_for: &dyn Fn(Bytes) -> Receipt,
+) -> Response {
+    instance_of(cx).remind(due, |on_reply| {
+        apply(actor, cx, message, &mut |reply, is_err| {
+            on_reply(&reply, is_err);
+            receipt_for(reply)
+        })
+    })
+}
+
+/// Like [`apply_reminder`], for a `#[local]` call, whose message and reply are passed in memory.
+fn apply_local_reminder<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) -> Response {
+    instance_of(cx).remind(due, |on_reply| {
+        let lent = local_calls::replace(cx.node(), due.ticket, None);
+        let Some(message) = lent.and_then(|message| message.downcast::<A::Message>().ok()) else {
+            let why =
+                "the call of a reminder must not be `#[local]` if another node can deliver it";
+            return Err(Response::Refused(why.to_owned()));
+        };
+
+        let mut local = None;
+        let outcome = run_turn(actor, cx, *message, &mut local, &mut |reply, is_err| {
+            on_reply(&reply, is_err);
+            Receipt::Reply
+        });
+        local_calls::replace(cx.node(), due.ticket, local);
+        outcome
+    })
+}
+
+/// Hashes a call, to tell a retry from another call with the same request ID.
+///
+/// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
+/// Frozen: stores have its results.
+pub(super) fn digest(Message { method, arguments }: &Message) -> u64 {
+    const MESSAGEPACK_NIL: u8 = 0xC0;
+
+    let mut digest = xxh3_64(method.as_bytes());
+    let mut rest: &[u8] = arguments;
+    // Each argument is its name, its form and its value.
+    while let Ok((argument, next)) = postcard::take_from_bytes::<(&str, Form, &[u8])>(rest) {
+        let is_none = matches!(argument, (_, NAMED_FORM, [MESSAGEPACK_NIL]));
+        if !is_none {
+            digest ^= xxh3_64(&encode(&argument));
+        }
+        rest = next;
+    }
+    digest
+}
+
+/// Decodes a stored message, runs its turn, and returns its reply.
+///
+/// `receipt_for` gets the reply, and whether that is an `Err`. It returns what the commit records about the message.
+pub(super) fn apply<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    Message { method, arguments }: &Message,
+    receipt_for: &mut dyn FnMut(Bytes, bool) -> Receipt,
+) -> Result<Bytes, Response> {
+    if !A::METHOD_NAMES.contains(&method.as_str()) {
+        return Err(refused(method, &"the receiver has no such method"));
+    }
+
+    match cx.node().decode_with(|| A::decode_stored(method, arguments)) {
+        Ok(message) => run_turn(actor, cx, message, &mut None, receipt_for),
+        Err(why) => Err(refused(method, &why)),
+    }
+}
+
+/// Runs a handler, and commits it or rolls it back.
+fn run_turn<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    message: A::Message,
+    local_reply: &mut Option<BoxedReply>,
+    receipt_for: &mut dyn FnMut(Bytes, bool) -> Receipt,
+) -> Result<Bytes, Response> {
+    let node = cx.node().clone();
+    let method = method_name::<A>(&message);
+    cx.note_method(&message);
+
+    // A panic does not make the actor exit, so a poison message uses up no restarts.
+    let turn = HoldingEffects::begin();
+    let mut is_err = false;
+    let handled = catch_handler(&node, A::NAME, || {
+        encode_with(|out| {
+            is_err = actor.apply(message, cx, out, local_reply)?;
+            Ok(())
+        })
+    });
+    let is_declined = A::IS_STRICT && is_err;
+    decline_if(cx, is_declined);
+
+    let mut reply = Bytes::new();
+    let mut receipt = match handled {
+        Ok(Ok(encoded)) => {
+            reply = Bytes::from(encoded);
+            Ok(receipt_for(reply.clone(), is_err))
+        }
+        Ok(Err(why)) => Err(CallError::BadMessage(why)),
+        Err(panic) => Err(CallError::BadMessage(panic.to_string())),
+    };
+    if is_declined && matches!(receipt, Ok(Receipt::Row(_) | Receipt::Mark(..))) {
+        // Nobody gets the reply to a durable send, so the message must stay stored.
+        receipt = Err(CallError::BadMessage("the handler has returned an error".to_owned()));
+    }
+
+    let may_change = true;
+    match end_turn(turn, actor, cx, may_change, receipt) {
+        Ok(()) => Ok(reply),
+        Err(CallError::Overloaded) if instance_of(cx).in_rows().is_some() => {
+            Err(Response::BacklogFull)
+        }
+        Err(CallError::Overloaded) => Err(Response::Full),
+        Err(CallError::BadMessage(why)) => Err(refused(method, &why)),
+        Err(error) => Err(refused(method, &error)),
+    }
+}
+
+fn refused(method: &str, why: &dyn std::fmt::Display) -> Response {
+    Response::Refused(format!("`{method}`: {why}"))
+}
