@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Message, Need, encode};
-use starlings_replication::proto::readers::{RETRY_MAX, RETRY_MIN};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::RetryPolicy;
 
 use super::{IncomingSync, Receiver, SyncReason};
 use crate::proto::entry::Dot;
@@ -67,7 +67,7 @@ impl Receiver<'_> {
                 outbox.push(Output::refusal(&from, &message, "the message is malformed"));
             }
         } else if sync.retry_at <= now {
-            sync.timeout = RETRY_MAX.min(2 * sync.timeout);
+            sync.timeout = RetryPolicy::BACKGROUND.pause_after(sync.timeout);
             self.request_sync(now, outbox);
         }
     }
@@ -195,7 +195,7 @@ impl Receiver<'_> {
         sync.has_gap = false;
         sync.retry_at = now + sync.timeout;
         if sync.part > first {
-            sync.timeout = RETRY_MIN.max(sync.timeout * 3 / 4);
+            sync.timeout = RetryPolicy::BACKGROUND.first.max(sync.timeout * 3 / 4);
         }
 
         let is_over = head.to == u64::MAX

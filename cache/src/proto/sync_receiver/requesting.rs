@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::proto::batch::{Need, encode};
-use starlings_replication::proto::readers::RETRY_MIN;
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::RetryPolicy;
 
 use super::{IncomingSync, Receiver, SyncReason, Trimmed};
 use crate::proto::context::CausalContext;
@@ -63,7 +63,7 @@ impl Receiver<'_> {
             listed: Vec::new(),
             is_fresh: self.is_empty(first),
             retry_at: now,
-            timeout: RETRY_MIN,
+            timeout: RetryPolicy::BACKGROUND.first,
             has_gap: false,
             has_kept: false,
             unread: VecDeque::new(),

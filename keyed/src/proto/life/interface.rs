@@ -7,7 +7,7 @@ use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{Instance, RemoteInstance, Removed};
 #[cfg(doc)]
-use super::{Life, PAUSE, Stopping};
+use super::{Life, Stopping};
 use crate::proto::wire::{Failure, Refusal};
 
 /// What a key leaves when its shard moves on.
@@ -82,7 +82,7 @@ pub(crate) enum Event<H, C, G> {
 pub(crate) enum End {
     /// A start that fails for lack of a store does not count, so that casts outlast an outage.
     FailedStart { failure: Failure, counts: bool },
-    /// `was_used` if the instance has taken a message, and `is_young` if it has run for less than [`PAUSE`].
+    /// `was_used` if the instance has taken a message, and `is_young` if it has run for less than `START_PAUSE`.
     Exit { was_used: bool, is_young: bool },
 }
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::Need;
+use starlings_runtime::service::{Need, START_PAUSE};
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{
-    Action, Between, Check, Context, End, Event, FAILURES_MAX, Gated, Instance, Life, Link, PAUSE,
-    Pause, Phase, RemoteInstance, Removed, Request, Stopping, Target, Unstarted,
+    Action, Between, Check, Context, End, Event, FAILURES_MAX, Gated, Instance, Life, Link, Pause,
+    Phase, RemoteInstance, Removed, Request, Stopping, Target, Unstarted,
 };
 use crate::proto::window::TICK;
 use crate::proto::wire::{Failure, Refusal};
@@ -193,7 +193,7 @@ impl<H, C, G> Life<H, C, G> {
         }
 
         let failures = failures % FAILURES_MAX;
-        self.set_pause(Some(Pause { until: cx.now + PAUSE, failure, failures }));
+        self.set_pause(Some(Pause { until: cx.now + START_PAUSE, failure, failures }));
     }
 
     fn on_elapsed(&mut self, check: &Check, cx: &mut Context<H, C, G>) {
