@@ -1,6 +1,6 @@
 // A monotonic clock that `run` preloads, so that counts do not depend on the speed of valgrind or of the machine.
 //
-// It advances by one step for each exact reading, and when no event loop has anything to do. Turns, sweeps and
+// It advances by one step for each exact reading, and when no event loop has anything to do. Time slices, sweeps and
 // heartbeats therefore come about as often for each operation as they do at full speed.
 
 #define _GNU_SOURCE

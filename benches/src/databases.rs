@@ -138,7 +138,7 @@ fn compare(
     let mut own_rates = Vec::new();
     let mut tool_rates = Vec::new();
     for round in 0..ROUNDS {
-        // The subjects take turns at running first.
+        // The subjects alternate at running first.
         if round % 2 == 1 {
             tool_rates.push(tool()?);
         }

@@ -1,4 +1,4 @@
-//! Runs rounds of measurements, each in a new process. The subjects take turns, in a different order each round, so that
+//! Runs rounds of measurements, each in a new process. The subjects alternate, in a different order each round, so that
 //! other load on the machine affects all of them equally.
 
 use std::io::Read;
@@ -165,8 +165,8 @@ impl Harness {
             _ => ROUNDS,
         };
         for stride in strides(rows.len()).take(rounds) {
-            for turn in 0..rows.len() {
-                let at = turn * stride % rows.len();
+            for step in 0..rows.len() {
+                let at = step * stride % rows.len();
                 let subject = rows[at].subject;
                 if rows[at].has_failed {
                     continue;
@@ -231,7 +231,7 @@ fn workloads_of(program: &Path) -> Option<Vec<String>> {
 /// machine is slower after a subject that has kept it busy for seconds.
 fn strides(subjects: usize) -> impl Iterator<Item = usize> {
     let visits_all =
-        move |stride: &usize| (1..subjects).all(|turn| !(turn * stride).is_multiple_of(subjects));
+        move |stride: &usize| (1..subjects).all(|step| !(step * stride).is_multiple_of(subjects));
     (1..=subjects).filter(visits_all).cycle()
 }
 

@@ -46,7 +46,7 @@ pub enum TableError {
         "the write may or may not have been committed, and its outcome can no longer be determined: read the data before you retry"
     )]
     Forgotten,
-    /// The transaction has not committed within 5 s of its first conflict, or has waited that long for its turn at a row
+    /// The transaction has not committed within 5 s of its first conflict, or has waited that long in the queue of a row
     /// while no other transaction on that row finished.
     #[error(
         "the transaction conflicted with other writes on every attempt, and was not committed: retry it, or take a lock first"
@@ -68,7 +68,7 @@ pub enum TableError {
     /// This node's write queue is full, and no queued write has finished for 5 s. The write was not sent.
     /// It is safe to retry; check the quorum and the disks.
     ///
-    /// The queue holds 1,024 writes or 16 MiB. Further writers wait their turn for as long as it moves.
+    /// The queue holds 1,024 writes or 16 MiB. Further writers wait in order for as long as it moves.
     #[error(
         "the write was not sent: this node's write queue is full, and no queued write has finished for 5 s"
     )]

@@ -31,7 +31,7 @@ use crate::table::{Table, Untyped};
 pub(crate) use detached::Detached;
 use read_set::ReadSet;
 pub(crate) use retry_loop::{Finished, Strategy};
-pub(crate) use row_queue::{Contested, Turns};
+pub(crate) use row_queue::{Contested, RowQueues};
 pub(crate) use write_key::Place;
 
 /// The maximum size of an encoded key, in bytes. Encoding adds two bytes to a string.

@@ -27,7 +27,7 @@ struct Queue {
 }
 
 impl NameLocks {
-    /// Joins the queue of a name at once; the future waits for the turn. The order therefore holds even if the future moves to
+    /// Joins the queue of a name at once; the future waits for the lock. The order therefore holds even if the future moves to
     /// another task before it is polled.
     pub(super) fn join(&self, name: &str) -> impl Future<Output = NameGuard> + Send + use<> {
         let queue = self.queue(name);
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn turns_follow_the_order_of_joining_and_leave_nothing_behind() {
+    fn locks_follow_the_order_of_joining_and_leave_nothing_behind() {
         let name_locks = NameLocks::default();
         {
             let mut first = pin!(name_locks.join("a"));

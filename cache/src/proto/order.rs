@@ -31,7 +31,7 @@ const AT_ONCE: usize = 1024;
 pub(super) struct Order {
     keys: RwLock<Sorted>,
     /// Held by the caller that sorts.
-    turn: Mutex<()>,
+    sorting: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl Order {
         if self.is_ready() {
             return;
         }
-        let _turn = self.turn.lock();
+        let _sorting = self.sorting.lock();
         if self.is_ready() {
             return;
         }

@@ -110,7 +110,7 @@ impl Server {
 
     async fn list(&self, mut stream: TcpStream, answer: impl Fn() -> Answer) -> io::Result<()> {
         let listed = async {
-            let _turn = self.lists.acquire().await.map_err(io::Error::other)?;
+            let _permit = self.lists.acquire().await.map_err(io::Error::other)?;
             send(&mut stream, &answer()).await
         };
         timeout(ANSWER_MAX, listed).await?

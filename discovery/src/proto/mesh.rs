@@ -349,7 +349,7 @@ impl State {
         if let Some((node, _)) = next {
             self.asked = node.clone();
         }
-        // A peer whose list was lost is asked out of turn, because `ready` waits for that list.
+        // A peer whose list was lost is asked early, because `ready` waits for that list.
         let is_due = |peer: &&Peer| peer.instance.node == self.asked || peer.list == List::Expected;
         let due = self.peers.values().filter(is_due).map(|peer| peer.instance.clone());
         for peer in due.collect::<Vec<_>>() {

@@ -27,12 +27,12 @@ async fn try_lock(node: &Node, keys: &[&str]) -> Result<Lock, TableError> {
     node.lock(keys.iter().copied()).timeout(Duration::ZERO).await
 }
 
-pub(crate) async fn holders_take_turns_with_rising_tokens(
+pub(crate) async fn holders_alternate_with_rising_tokens(
     suite: &Suite<'_, impl Fixture>,
 ) -> Checked {
     let (one, other) = (suite.one.clone(), suite.other.clone());
     let last = RefCell::new(None::<Lock>);
-    let take_turns = async |node: &Node, keys: [&str; 2]| -> Checked {
+    let contend = async |node: &Node, keys: [&str; 2]| -> Checked {
         for _ in 0..20 {
             let lock = lock(node, &keys).await?;
             if let Some(earlier) = last.replace(Some(lock.clone())) {
@@ -51,9 +51,9 @@ pub(crate) async fn holders_take_turns_with_rising_tokens(
     };
     let (left, right) = ("turns/\0'", "turns/\"");
     let (first, second, third) = tokio::join!(
-        take_turns(&one, [left, right]),
-        take_turns(&one, [left, left]),
-        take_turns(&other, [right, left])
+        contend(&one, [left, right]),
+        contend(&one, [left, left]),
+        contend(&other, [right, left])
     );
     first.and(second).and(third)
 }

@@ -81,8 +81,8 @@ impl Connection {
         let mut causes = Vec::new();
         let mut is_of_settings = false;
         let rotated = hosts.iter().cycle().skip(first % hosts.len()).take(hosts.len());
-        for (turn, host) in (first..).zip(rotated) {
-            let addresses = addresses_of(host, turn / hosts.len());
+        for (attempt, host) in (first..).zip(rotated) {
+            let addresses = addresses_of(host, attempt / hosts.len());
             let addresses = timeout(settings.connect_timeout, addresses).await;
             let addresses = addresses.unwrap_or_else(|_| Err(std::io::Error::other(late())));
             let addresses = addresses.map_err(|error| causes.push(error.to_string()));
@@ -92,8 +92,8 @@ impl Connection {
                 }
                 match timeout(settings.connect_timeout, config.connect(tls.clone())).await {
                     Ok(Ok((client, driver))) => {
-                        let turn = turn + skipped * hosts.len();
-                        settings.failed_count.fetch_max(turn, Ordering::Relaxed);
+                        let attempt = attempt + skipped * hosts.len();
+                        settings.failed_count.fetch_max(attempt, Ordering::Relaxed);
                         return Ok(Self { client, driver: Box::pin(driver), clock: None });
                     }
                     Ok(Err(error)) => {
@@ -104,7 +104,7 @@ impl Connection {
                 }
             }
             // The caller may give up before the next host has answered.
-            settings.failed_count.fetch_max(turn + 1, Ordering::Relaxed);
+            settings.failed_count.fetch_max(attempt + 1, Ordering::Relaxed);
         }
         causes.dedup();
         let why = format!("cannot connect to {}: {}", settings.name, causes.join("; "));

@@ -148,12 +148,12 @@ impl Shared {
     async fn serve(self: Arc<Self>, statement: Statement, mut caller: oneshot::Sender<Outcome>) {
         let began = Instant::now();
         let line_entry = self.lines.join(statement.key.as_deref());
-        let mut turn = None;
+        let mut front = None;
         for attempts in 0.. {
             let slot = tokio::select! {
                 biased;
                 () = caller.closed() => return,
-                slot = self.admit(statement.kind, &line_entry.line, &mut turn, began, attempts) => slot,
+                slot = self.admit(statement.kind, &line_entry.line, &mut front, began, attempts) => slot,
             };
             let Slot { mut pooled, permits } = match slot {
                 Ok(slot) => slot,
@@ -169,7 +169,7 @@ impl Shared {
                     sleep_until(sent_at + DEADLINE).await;
                 }
                 let _ = caller.send(outcome);
-                drop(turn);
+                drop(front);
                 if has_timed_out {
                     self.cleaner.as_ref().unwrap_or(&self).end_abandoned_statements().await;
                 }
@@ -186,17 +186,17 @@ impl Shared {
         }
     }
 
-    /// Waits until a statement may be sent. The statement keeps its turn only if it, or its line, has met a conflict.
+    /// Waits until a statement may be sent. The statement stays at the front only if it, or its line, has met a conflict.
     async fn admit<'a>(
         &self,
         kind: Kind,
         line: &'a Line,
-        turn: &mut Option<SemaphorePermit<'a>>,
+        front: &mut Option<SemaphorePermit<'a>>,
         began: Instant,
         attempts: u32,
     ) -> Result<Slot<'_>, Failure> {
-        if turn.is_none() {
-            *turn = self.patiently(line.turn.acquire()).await?.ok();
+        if front.is_none() {
+            *front = self.patiently(line.front.acquire()).await?.ok();
         }
         if let Some(conflict) = line.lasting_conflict(began, TIMEOUT) {
             return Err(Failure::Refused(conflict));
@@ -206,7 +206,7 @@ impl Shared {
         }
         let permits = self.permits_for(kind).await?;
         if attempts == 0 && !line.has_conflict() {
-            *turn = None;
+            *front = None;
         }
         Ok(Slot { pooled: self.connection(began).await?, permits })
     }

@@ -32,7 +32,7 @@ pub(crate) const READ_META: &str =
 const LOCK_SCHEMA: &str = "select pg_advisory_xact_lock(8319381555733163623)";
 
 /// How long `migrate` waits for the migration of another node.
-const TURN_TIMEOUT: Duration = Duration::from_secs(60);
+const SCHEMA_LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Other statements queue behind a migration that waits for a table. The limit is far below their own ones, and below the
 /// server's `deadlock_timeout`, so the migration also gives way if it takes its locks in another order than they do.
@@ -83,9 +83,14 @@ pub(crate) async fn migrate(settings: &Settings) -> Result<String, DatabaseError
         )
     };
     let limit = |time: Duration| format!("set local lock_timeout = {}", time.as_millis());
-    let begin =
-        format!("begin isolation level read committed; {}; {LOCK_SCHEMA}", limit(TURN_TIMEOUT));
-    match timeout(TURN_TIMEOUT + TIMEOUT, connection.execute(&begin)).await.map_err(|_| busy())? {
+    let begin = format!(
+        "begin isolation level read committed; {}; {LOCK_SCHEMA}",
+        limit(SCHEMA_LOCK_TIMEOUT)
+    );
+    match timeout(SCHEMA_LOCK_TIMEOUT + TIMEOUT, connection.execute(&begin))
+        .await
+        .map_err(|_| busy())?
+    {
         Err(failure) if failure.conflict().is_some() => return Err(busy()),
         outcome => outcome?,
     }

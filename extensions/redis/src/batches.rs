@@ -27,12 +27,12 @@ pub(crate) struct Batches {
     script: Script,
     waiting: Mutex<Vec<(Cmd, Caller)>>,
     /// One pipeline is in flight. More would make the batches smaller, and each needs a sync of its own.
-    turn: Semaphore,
+    sending: Semaphore,
 }
 
 impl Batches {
     pub(crate) fn new(link: Arc<Link>, script: Script) -> Self {
-        Self { link, script, waiting: Mutex::default(), turn: Semaphore::new(1) }
+        Self { link, script, waiting: Mutex::default(), sending: Semaphore::new(1) }
     }
 
     /// Runs the script, and returns once its changes are on the disk.
@@ -53,7 +53,7 @@ impl Batches {
     }
 
     async fn send_waiting(self: Arc<Self>) {
-        let _turn = self.turn.acquire().await;
+        let _sending = self.sending.acquire().await;
         let waiting = std::mem::take(&mut *self.waiting.lock());
         let (commands, callers): (Vec<_>, Vec<_>) =
             waiting.into_iter().filter(|it| !it.1.is_closed()).unzip();

@@ -42,7 +42,7 @@ struct State {
     woken: Vec<TaskId>,
     ready: Vec<TaskId>,
     /// The task that was picked, and has not finished its poll yet.
-    turn: Option<TaskId>,
+    picked: Option<TaskId>,
     /// Wakes [`Scheduler::dispatch`].
     dispatcher: Option<Waker>,
     /// The time of the last poll, and the number of polls at that time.
@@ -90,7 +90,7 @@ impl Scheduler {
             alive: 0,
             woken: Vec::new(),
             ready: Vec::new(),
-            turn: None,
+            picked: None,
             dispatcher: None,
             instant: Duration::ZERO,
             polls_in_instant: 0,
@@ -157,9 +157,9 @@ impl Scheduler {
         self.state.lock().alive
     }
 
-    /// Picks a task whenever none has the turn. Returns only if the run must stop, with the reason.
+    /// Picks a task whenever none is picked. Returns only if the run must stop, with the reason.
     ///
-    /// A task passes the turn on by itself. This is for tasks that a timer wakes: they are all in the set by the time this
+    /// A task picks the next one by itself. This is for tasks that a timer wakes: they are all in the set by the time this
     /// runs.
     pub(crate) async fn dispatch(&self) -> String {
         poll_fn(|context| {
@@ -168,8 +168,8 @@ impl Scheduler {
                 return Poll::Ready(failure.clone());
             }
             state.dispatcher = Some(context.waker().clone());
-            if state.turn.is_none() {
-                state.pass_turn();
+            if state.picked.is_none() {
+                state.pick_next();
             }
             Poll::Pending
         })
@@ -214,7 +214,7 @@ impl Scheduler {
         std::mem::take(&mut self.state.lock().record)
     }
 
-    /// Called when tokio polls a task. Returns whether it is that task's turn.
+    /// Called when tokio polls a task. Returns whether that task is the picked one.
     fn begin_poll(&self, id: TaskId, waker: &Waker) -> bool {
         let mut state = self.state.lock();
         let Some(task) = state.tasks.get_mut(id) else { return false };
@@ -225,7 +225,7 @@ impl Scheduler {
                 state.wake(id);
             }
         }
-        if state.turn != Some(id) {
+        if state.picked != Some(id) {
             return false;
         }
         let now = self.elapsed();
@@ -258,7 +258,7 @@ impl State {
     }
 
     fn wake_dispatcher(&mut self) {
-        if self.turn.is_none()
+        if self.picked.is_none()
             && let Some(dispatcher) = self.dispatcher.take()
         {
             dispatcher.wake();
@@ -272,9 +272,9 @@ impl State {
         }
     }
 
-    /// Gives the turn to a random ready task, if there is one.
-    fn pass_turn(&mut self) {
-        self.turn = None;
+    /// Picks a random ready task, if there is one.
+    fn pick_next(&mut self) {
+        self.picked = None;
         // Tasks that are aborted together are dropped in any order, so it is chance whether one of them wakes another.
         self.woken.retain(|id| self.tasks.get(*id).is_some_and(|task| task.waker.is_some()));
         self.woken.sort_unstable();
@@ -287,7 +287,7 @@ impl State {
                 Some(process) if process.is_frozen => process.held.push(id),
                 _ => {
                     task.is_listed = false;
-                    self.turn = Some(id);
+                    self.picked = Some(id);
                     return waker.wake_by_ref();
                 }
             }
@@ -333,7 +333,7 @@ impl ScheduledTask for TaskHandle {
             return;
         }
         self.watch(|| poll(&mut Context::from_waker(&self.waker)));
-        self.scheduler.state.lock().pass_turn();
+        self.scheduler.state.lock().pick_next();
     }
 
     fn dispose(&mut self, future: Box<dyn Send>) {
@@ -357,8 +357,8 @@ impl Drop for TaskHandle {
         state.alive -= 1;
         let waker = state.tasks.get_mut(self.id).and_then(|task| task.waker.take());
         // The task was aborted after it had been picked.
-        if state.turn == Some(self.id) {
-            state.pass_turn();
+        if state.picked == Some(self.id) {
+            state.pick_next();
         }
         drop(state);
         drop(waker);

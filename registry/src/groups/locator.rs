@@ -107,11 +107,11 @@ impl Locator for GroupLocator {
     fn pick(
         &self,
         name: &str,
-        turn: usize,
+        pick_count: usize,
         vacancy: &dyn Fn(&AnyPid) -> Vacancy,
     ) -> Option<AnyPid> {
         let Choice { group, pick } = self.parse(name)?;
-        self.groups.pick_vacant(&self.groups.snapshot(group), pick, turn, vacancy)
+        self.groups.pick_vacant(&self.groups.snapshot(group), pick, pick_count, vacancy)
     }
 
     fn locate<'a>(&'a self, name: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {

@@ -217,7 +217,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         drop(spent);
         let deadline = self.read(Machine::deadline);
         if deadline.is_some_and(|deadline| deadline <= self.started.elapsed()) {
-            // There is more to send or to remove. Continue through the mailbox, so that other messages get a turn.
+            // There is more to send or to remove. Continue through the mailbox, so that other messages are handled meanwhile.
             self.is_poked.store(true, Ordering::Release);
             return poke(&self.node, &self.name);
         }

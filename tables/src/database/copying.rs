@@ -164,7 +164,7 @@ impl Tables {
                 }
                 self.check_stage(&loaded).await
             };
-            // Callers take turns here, so each needs a limit of its own.
+            // Callers queue here, so each needs a limit of its own.
             let outcome = timeout(2 * WAIT_MAX, accepted.get_or_try_init(accept)).await;
             if let Ok(Err(error @ TableError::WrongStore(_))) = &outcome {
                 self.node().report_problem(Problem::error("WrongStore", kind, error));

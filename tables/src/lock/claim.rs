@@ -105,12 +105,12 @@ impl Locking {
     ) -> Result<Lock, TableError> {
         let mut blocker = None;
         loop {
-            // A waiter asks nobody while this replica shows a holder. Its turn lasts until another key is in its way, so it
+            // A waiter asks nobody while this replica shows a holder. It stays at the front until another key is in its way, so it
             // keeps nobody from a key that is free.
             *busy = self.busy().or_else(|| busy.take());
             let key = self.taken().or(blocker).unwrap_or(first);
             let waiter = self.tables.shared().waiters.join(self.table, key);
-            let _turn = waiter.turn().await;
+            let _front = waiter.reach_front().await;
             if blocker.take().is_some() {
                 let is_free = |view: &View| view.rows.get(self.table, key).is_none();
                 // If this fails, so does the next attempt.

@@ -27,12 +27,12 @@ impl Locking {
         match (outcome, obstacle) {
             (Ok(outcome), _) => outcome,
             (Err(_), Some(obstacle)) => Err(obstacle),
-            (Err(_), None) => Err(self.why_no_turn(database).await),
+            (Err(_), None) => Err(self.why_still_waiting(database).await),
         }
     }
 
     /// The error of a claim that has waited behind others of this node for all of its time.
-    async fn why_no_turn(&self, database: &Database) -> TableError {
+    async fn why_still_waiting(&self, database: &Database) -> TableError {
         let key = self.keys.first().map_or("", String::as_str);
         let holder =
             timeout(RetryPolicy::TRANSIENT.max, database.store.holder(self.space(), key)).await;
@@ -53,7 +53,7 @@ impl Locking {
         let mut key = self.keys.first().cloned().unwrap_or_default();
         loop {
             let waiter = self.tables.shared().waiters.join(self.table, key.as_bytes());
-            let _turn = waiter.turn().await;
+            let _front = waiter.reach_front().await;
             for attempts in 0.. {
                 let released = waiter.woken();
                 match self.try_once_in(database).await {
@@ -63,7 +63,7 @@ impl Locking {
                     outcome => return outcome,
                 }
                 let _ = timeout(RetryPolicy::TRANSIENT.pause(attempts), released).await;
-                // Its turn must not keep others from a key that is free.
+                // Its place in the line must not keep others from a key that is free.
                 if let Some(TableError::Busy { key: other, .. }) = obstacle.as_ref()
                     && *other != key
                 {

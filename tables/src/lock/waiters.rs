@@ -24,7 +24,7 @@ pub(crate) struct Waiters(Mutex<OrdMap<Key, (Arc<Line>, usize)>>);
 #[derive(Debug, Default)]
 struct Line {
     /// Held by the first.
-    turn: tokio::sync::Mutex<()>,
+    front: tokio::sync::Mutex<()>,
     changed: Notify,
 }
 
@@ -72,8 +72,8 @@ impl Waiters {
 
 impl Waiter<'_> {
     /// Waits until those before it have left the line.
-    pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
-        self.line.turn.lock().await
+    pub(crate) async fn reach_front(&self) -> MutexGuard<'_, ()> {
+        self.line.front.lock().await
     }
 
     /// Completes at the first wake-up after this call.

@@ -2,7 +2,7 @@
 //!
 //! The node nearest to the leader sees each commit first, and would win every race for a busy row. So the leader reserves
 //! the rows for a session whose transaction has lost twice: writes of other sessions to them wait until its retry has
-//! committed. Sessions get their turns in the order of their reservations, so two never wait for each other.
+//! committed. Sessions are served in the order of their reservations, so two never wait for each other.
 //!
 //! A reservation only delays proposals. It is not replicated, and cannot affect what a transaction sees.
 
@@ -18,7 +18,7 @@ use super::wire::{Command, Op, Request, Sessions, Transaction};
 const RETRY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// How often a session may lose again at rows that it has reserved, before it gives up its place. Its first retries can lose
-/// to writes that were proposed before its turn.
+/// to writes that were proposed before it came first.
 const LOSSES_MAX: u8 = 4;
 
 /// Most reservations of a leader. Each write is compared with all of them.
@@ -131,14 +131,14 @@ impl Reservations {
         }
         let Some(Op::Write(request, bytes)) = Op::read(message) else { return true };
         let Some(transaction) = Transaction::read(message.number, bytes) else { return true };
-        let mut has_turn = false;
+        let mut has_earlier_reservation = false;
         let mut must_wait = false;
         for reservation in &mut self.queue {
             if reservation.session != request.session {
-                must_wait |= !has_turn && reservation.is_written_by(&transaction);
+                must_wait |= !has_earlier_reservation && reservation.is_written_by(&transaction);
             } else if transaction.is_retry && reservation.is_read_by(&transaction) {
                 reservation.retry = Retry::Arrived(request.number);
-                has_turn = true;
+                has_earlier_reservation = true;
             }
         }
         !must_wait

@@ -342,8 +342,7 @@ impl State {
         self.send(&mut outgoing, outbox);
     }
 
-    /// Leaves a group that was reformed or abandoned, halts in one that was superseded, and bootstraps one if it is this node's
-    /// turn.
+    /// Leaves a group that was reformed or abandoned, halts in one that was superseded, and bootstraps one if that falls to this node.
     fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
         let group = self.group();
         self.follow_reform(now, outbox);
@@ -419,7 +418,7 @@ impl State {
         let has_entry = self.raft.as_mut().is_some_and(|it| {
             it.advance(now, &self.membership, &self.client, &self.sizes, outgoing)
         });
-        // Without a file, an entry that the core has appended by itself is saved, and may be committed, in the next turn.
+        // Without a file, an entry that the core has appended by itself is saved, and may be committed, in the next step.
         let is_unsaved =
             self.file.is_none() && self.raft.as_ref().is_some_and(|it| !it.replica.log.is_saved());
         has_own || has_entry || is_unsaved || outgoing.iter().any(|(to, _)| *to == me)

@@ -22,7 +22,7 @@ use crate::replica::write_window::WriteWindow;
 use crate::table::fetch::{FETCH, Serving};
 use crate::table::index::Declared;
 use crate::table::watch::Watches;
-use crate::transaction::Turns;
+use crate::transaction::RowQueues;
 
 const LOG_TARGET: &str = "starlings_tables::effects";
 
@@ -56,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
     pub(crate) serving: Serving,
-    pub(crate) turns: Turns,
+    pub(crate) row_queues: RowQueues,
     pub(crate) indexes: Declared,
     /// Set once the node has begun to ask its peers whether they have a store.
     pub(crate) looks_for_stores: OnceLock<()>,

@@ -58,7 +58,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 
     /// Replaces the value of a key with the result of `change`, and returns that result. `None` stands for no row.
     ///
-    /// Updates of one key take turns, in the order of their calls on each node. The closure may run more than once if another
+    /// Updates of one key run one at a time, in the order of their calls on each node. The closure may run more than once if another
     /// node writes the row, so it must have no side effects. Each update takes one round trip to the quorum; for a counter,
     /// [`Table::add`] is much faster.
     ///
@@ -168,14 +168,14 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         put.await
     }
 
-    /// Waits for the turn at a row, and runs a transaction that has read it.
+    /// Waits in the queue of a row, and runs a transaction that has read it.
     async fn with_row<T>(
         &self,
         key: &[u8],
         mut body: impl FnMut(&mut Tx<'_>, Option<&Row>) -> Result<T, TableError>,
     ) -> Result<T, TableError> {
-        let turn_at = Some(Contested::row(&self.raw.name, key.to_vec()));
-        let run = self.raw.tables.run(Strategy { turn_at, ..Strategy::default() }, |tx| {
+        let queue_at = Some(Contested::row(&self.raw.name, key.to_vec()));
+        let run = self.raw.tables.run(Strategy { queue_at, ..Strategy::default() }, |tx| {
             let row = tx.checked_row(&self.raw, key.to_vec())?;
             body(tx, row.as_ref())
         });
@@ -186,7 +186,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 impl<K: TableKey> Table<K, i64> {
     /// Adds to a counter atomically, and returns the sum. A key without a row counts as 0.
     ///
-    /// Additions never conflict, so many of them share one round trip to the quorum. On a table with an index, they take turns
+    /// Additions never conflict, so many of them share one round trip to the quorum. On a table with an index, they run one at a time
     /// instead, like [`Table::update`].
     ///
     /// # Errors

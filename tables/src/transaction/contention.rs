@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::Tx;
-use super::row_queue::{Contested, Priority, Turn};
+use super::row_queue::{Contested, Priority, Ticket};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::service::Tables;
@@ -11,14 +11,14 @@ use crate::service::Tables;
 /// A transaction's place in the wait queue of a row, and the time that it has left.
 pub(super) struct Contention<'a> {
     pub(super) tables: &'a Tables,
-    turn: Option<Turn<'a>>,
+    ticket: Option<Ticket<'a>>,
     /// The read that caused its last conflict.
     last_loss: Option<Contested>,
-    /// Whether it has conflicted more than once. It then keeps its turn even at a row that it only reads.
+    /// Whether it has conflicted more than once. It then keeps its ticket even at a row that it only reads.
     is_starving: bool,
     /// Whether it has let a transaction with priority go first, which it does only once.
     pub(super) has_yielded: bool,
-    /// Set at the first conflict. Waiting for a turn postpones it.
+    /// Set at the first conflict. Waiting in a queue postpones it.
     deadline: Option<Instant>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> Contention<'a> {
     pub(super) const fn new(tables: &'a Tables) -> Self {
         Self {
             tables,
-            turn: None,
+            ticket: None,
             last_loss: None,
             is_starving: false,
             has_yielded: false,
@@ -46,53 +46,53 @@ impl<'a> Contention<'a> {
         self.is_starving = self.last_loss.is_some() && !subject.is_catalog_row();
         self.last_loss = Some(subject.clone());
 
-        let has_turn = self.turn.as_ref().is_some_and(|turn| turn.subject == subject);
-        if self.is_starving && !has_turn { Some(subject) } else { None }
+        let has_ticket = self.ticket.as_ref().is_some_and(|ticket| ticket.subject == subject);
+        if self.is_starving && !has_ticket { Some(subject) } else { None }
     }
 
-    /// The wait queue to join instead of submitting this run. Gives up a turn that the run does not need.
+    /// The wait queue to join instead of submitting this run. Gives up a ticket that the run does not need.
     pub(super) fn queue_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
-        if let Some(turn) = &mut self.turn {
+        if let Some(ticket) = &mut self.ticket {
             if self.is_starving {
-                turn.note_conflict();
+                ticket.note_conflict();
             }
-            if self.is_starving || tx.contested().any(|subject| subject == turn.subject) {
-                turn.claim_priority();
+            if self.is_starving || tx.contested().any(|subject| subject == ticket.subject) {
+                ticket.claim_priority();
             } else {
-                self.release_turn();
+                self.leave_queue();
             }
             return None;
         }
 
-        let turns = &self.tables.shared().turns;
+        let row_queues = &self.tables.shared().row_queues;
         if let Some(lost) = &self.last_loss
             && tx.contested().any(|subject| subject == *lost)
         {
-            self.turn = turns.try_take(lost.clone());
-            return if self.turn.is_some() { None } else { Some(lost.clone()) };
+            self.ticket = row_queues.try_take(lost.clone());
+            return if self.ticket.is_some() { None } else { Some(lost.clone()) };
         }
-        turns.first_busy(tx.contested())
+        row_queues.first_busy(tx.contested())
     }
 
     pub(super) fn priority_to_respect(&self, tx: &Tx<'_>) -> Option<Priority> {
-        if self.turn.is_some() || self.has_yielded {
+        if self.ticket.is_some() || self.has_yielded {
             return None;
         }
-        self.tables.shared().turns.first_priority(tx.written_rows())
+        self.tables.shared().row_queues.first_priority(tx.written_rows())
     }
 
-    /// Gives up its present turn first, so that two transactions never wait for each other.
-    pub(super) async fn wait_for_turn(&mut self, subject: Contested) -> Result<(), TableError> {
-        self.release_turn();
+    /// Gives up its present ticket first, so that two transactions never wait for each other.
+    pub(super) async fn wait_in_queue(&mut self, subject: Contested) -> Result<(), TableError> {
+        self.leave_queue();
 
         let began = Instant::now();
         // Boxed, to keep the future of every transaction small.
-        self.turn = Box::pin(self.tables.shared().turns.wait(subject)).await;
+        self.ticket = Box::pin(self.tables.shared().row_queues.wait(subject)).await;
         if let Some(deadline) = &mut self.deadline {
             *deadline += began.elapsed();
         }
 
-        match self.turn {
+        match self.ticket {
             Some(_) => Ok(()),
             None if self.tables.voters().leader.is_some() => Err(TableError::Contended),
             None => Err(self.tables.trouble()),
@@ -100,8 +100,8 @@ impl<'a> Contention<'a> {
     }
 
     pub(super) fn on_conflict(&mut self) -> Result<(), TableError> {
-        if let Some(turn) = &self.turn {
-            turn.note_conflict();
+        if let Some(ticket) = &self.ticket {
+            ticket.note_conflict();
         }
 
         let now = Instant::now();
@@ -109,9 +109,9 @@ impl<'a> Contention<'a> {
         if now < deadline { Ok(()) } else { Err(TableError::Contended) }
     }
 
-    pub(super) fn release_turn(&mut self) {
-        if let Some(turn) = self.turn.take() {
-            turn.finish();
+    pub(super) fn leave_queue(&mut self) {
+        if let Some(ticket) = self.ticket.take() {
+            ticket.finish();
         }
     }
 }

@@ -26,7 +26,7 @@ const FETCHES_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Strategy {
     /// A row whose wait queue the transaction joins before its first run.
-    pub(crate) turn_at: Option<Contested>,
+    pub(crate) queue_at: Option<Contested>,
     /// How often it may run, if less than usual.
     pub(crate) runs_max: Option<u32>,
 }
@@ -86,8 +86,8 @@ struct Runs<'a> {
 impl<'a> Runs<'a> {
     async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
         let mut contention = Contention::new(tables);
-        if let Some(subject) = strategy.turn_at {
-            contention.wait_for_turn(subject).await?;
+        if let Some(subject) = strategy.queue_at {
+            contention.wait_in_queue(subject).await?;
         }
 
         let wanted = Wanted::default();
@@ -139,7 +139,7 @@ impl<'a> Runs<'a> {
                 self.contention.on_conflict()?;
             }
             Run::Expired => self.contention.on_conflict()?,
-            Run::Busy(subject) => self.contention.wait_for_turn(subject).await?,
+            Run::Busy(subject) => self.contention.wait_in_queue(subject).await?,
             Run::MustYield(priority) => {
                 self.contention.has_yielded = true;
                 Box::pin(priority.wait_until_over()).await;
@@ -152,7 +152,7 @@ impl<'a> Runs<'a> {
                     }
                 };
                 if let Written::Committed(number, holder) = written {
-                    self.contention.release_turn();
+                    self.contention.leave_queue();
                     let token = Token { epoch: basis.group.began, version: number };
                     let held = holder.map(|holder| (token, holder));
                     return Ok(Some(Finished { value: (), number, held }));
@@ -166,7 +166,7 @@ impl<'a> Runs<'a> {
                     || basis.reads.is_empty()
                     || tables.is_current(&basis, &self.wanted).await?
                 {
-                    self.contention.release_turn();
+                    self.contention.leave_queue();
                     outcome?;
                     return Ok(Some(Finished { value: (), number: 0, held: None }));
                 }
@@ -191,7 +191,7 @@ impl<'a> Runs<'a> {
             && let Some(subject) = self.contention.note_stale_read(subject)
         {
             drop(source);
-            self.contention.wait_for_turn(subject).await?;
+            self.contention.wait_in_queue(subject).await?;
             source = tables.source(&self.wanted).await?;
         }
 

@@ -30,7 +30,7 @@ pub(crate) struct Contested {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Turns(RwLock<OrdMap<Contested, Arc<Line>>>);
+pub(crate) struct RowQueues(RwLock<OrdMap<Contested, Arc<Line>>>);
 
 #[derive(Debug)]
 struct Line {
@@ -55,8 +55,8 @@ impl Priority {
 }
 
 /// A place in a line, until it is dropped.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
+pub(super) struct Ticket<'a> {
+    row_queues: &'a RowQueues,
     pub(super) subject: Contested,
     /// Taken in `drop`.
     line: Option<Arc<Line>>,
@@ -79,7 +79,7 @@ impl Contested {
     }
 }
 
-impl Turns {
+impl RowQueues {
     /// The first of these that has a line.
     pub(super) fn first_busy(
         &self,
@@ -99,21 +99,21 @@ impl Turns {
     }
 
     /// Takes the first place if the line is empty.
-    pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
-        let turn = self.join(subject);
-        if turn.permit.is_some() { Some(turn) } else { None }
+    pub(super) fn try_take(&self, subject: Contested) -> Option<Ticket<'_>> {
+        let ticket = self.join(subject);
+        if ticket.permit.is_some() { Some(ticket) } else { None }
     }
 
     /// Waits for the first place. Returns `None` if no earlier transaction of the line has finished for 5 s.
-    pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
-        let mut turn = self.join(subject);
-        if turn.permit.is_none() {
-            turn.permit = Some(turn.line.as_ref()?.queue.reserve(1).await?);
+    pub(super) async fn wait(&self, subject: Contested) -> Option<Ticket<'_>> {
+        let mut ticket = self.join(subject);
+        if ticket.permit.is_none() {
+            ticket.permit = Some(ticket.line.as_ref()?.queue.reserve(1).await?);
         }
-        Some(turn)
+        Some(ticket)
     }
 
-    fn join(&self, subject: Contested) -> Turn<'_> {
+    fn join(&self, subject: Contested) -> Ticket<'_> {
         let new_line = || {
             let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
             Arc::new(Line {
@@ -123,8 +123,8 @@ impl Turns {
             })
         };
         let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
-        Turn {
-            turns: self,
+        Ticket {
+            row_queues: self,
             subject,
             priority: None,
             permit: line.queue.try_reserve(1),
@@ -133,7 +133,7 @@ impl Turns {
     }
 }
 
-impl Turn<'_> {
+impl Ticket<'_> {
     /// Makes the other writers of the row wait, if the line has had a conflict.
     pub(super) fn claim_priority(&mut self) {
         if let Some(line) = &self.line
@@ -162,9 +162,9 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut lines = self.turns.0.write();
+        let mut lines = self.row_queues.0.write();
         drop(self.line.take());
         if lines.get(&self.subject).is_some_and(|line| Arc::strong_count(line) == 1) {
             lines.remove(&self.subject);

@@ -62,7 +62,7 @@ pub const BULK_BYTES_SOFT: usize = MESSAGE_BYTES_MAX / 2;
 /// with at most a quarter of this, so that a very long one does not hold up all others.
 const REQUEST_BYTES_SOFT: usize = 4 << 20;
 
-/// The maximum number of message bytes in one frame, after which another message has its turn. Sending them takes half
+/// The maximum number of message bytes in one frame, after which another message is served. Sending them takes half
 /// a millisecond at 1 Gbit/s.
 pub const FRAGMENT_BYTES: usize = 64 << 10;
 

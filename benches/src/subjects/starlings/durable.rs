@@ -34,8 +34,8 @@ pub fn measure(bench: Bench, time_ms: u64) -> child::Result<Figure> {
 }
 
 /// Acquires and releases the lock in a loop, and returns the versions of the fencing tokens.
-#[remote(name = "benches.take_turns")]
-pub async fn take_turns(node: &Node, time_ms: u64) -> Result<Vec<u64>, TableError> {
+#[remote(name = "benches.contend")]
+pub async fn contend(node: &Node, time_ms: u64) -> Result<Vec<u64>, TableError> {
     let end = Instant::now() + Duration::from_millis(time_ms);
     let mut versions = Vec::new();
     while Instant::now() < end {
@@ -108,7 +108,7 @@ async fn lock_handover(node: Node, time_ms: u64) -> child::Result<Figure> {
     let mut tasks = JoinSet::new();
     for name in VOTERS {
         let place: NodeId = name.parse()?;
-        let run = node.on(&place).run(take_turns, time_ms).timeout(PATIENCE);
+        let run = node.on(&place).run(contend, time_ms).timeout(PATIENCE);
         tasks.spawn(async move { child::Result::Ok(run.await??) });
     }
     let versions = results(tasks).await?;

@@ -69,8 +69,8 @@ pub async fn declare(node: &Node) -> bool {
 pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
     with_voters(move |node| async move {
         prepare(&node).await?;
-        let (kind, turn) = (node.keyed("accounts"), Arc::new(AtomicU64::new(0)));
-        let caller = |each| add(kind.clone(), keys, Arc::clone(&turn), each);
+        let (kind, sequence) = (node.keyed("accounts"), Arc::new(AtomicU64::new(0)));
+        let caller = |each| add(kind.clone(), keys, Arc::clone(&sequence), each);
         // Starts all the actors.
         let warm_up = by_all(CALLERS, keys.next_multiple_of(CALLERS), caller).await?;
         let start = Instant::now();
@@ -89,16 +89,16 @@ pub fn measure_durable(transfers: bool, count: u64) -> child::Result<f64> {
     const KEYS: u64 = 1000;
     with_voters(move |node| async move {
         prepare(&node).await?;
-        let (kind, turn) = (node.keyed::<Wallet>("wallets"), Arc::new(AtomicU64::new(0)));
+        let (kind, sequence) = (node.keyed::<Wallet>("wallets"), Arc::new(AtomicU64::new(0)));
         let caller = |transfers: bool, each: u64| {
-            let (kind, turn) = (kind.clone(), Arc::clone(&turn));
+            let (kind, sequence) = (kind.clone(), Arc::clone(&sequence));
             async move {
                 for _ in 0..each {
-                    let turn = turn.fetch_add(1, Relaxed);
-                    let key = (turn % KEYS).to_string();
+                    let sequence = sequence.fetch_add(1, Relaxed);
+                    let key = (sequence % KEYS).to_string();
                     if transfers {
                         // The receivers of one key differ from round to round.
-                        let to = kind.get(((turn + turn / KEYS) % KEYS).to_string());
+                        let to = kind.get(((sequence + sequence / KEYS) % KEYS).to_string());
                         kind.get(key).transfer(to).await?;
                     } else {
                         // The same route as in `add`, so that only the commits differ.
@@ -140,11 +140,11 @@ async fn prepare(node: &Node) -> child::Result<()> {
 async fn add(
     kind: Kind<Account>,
     keys: u64,
-    turn: Arc<AtomicU64>,
+    sequence: Arc<AtomicU64>,
     count: u64,
 ) -> child::Result<u64> {
     for _ in 0..count {
-        let key = (turn.fetch_add(1, Relaxed) % keys).to_string();
+        let key = (sequence.fetch_add(1, Relaxed) % keys).to_string();
         kind.via(key).call(|account| account.add()).await??;
     }
     Ok(count)

@@ -74,7 +74,7 @@ pub async fn node(name: &str) -> child::Result<Node> {
             .spawnable::<registry::Observer>()
             .spawnable::<cache::Filler>()
             .function(durable::increment_row)
-            .function(durable::take_turns)
+            .function(durable::contend)
             .function(handoff::declare)
             .function(keyed::declare)
             .function(persist::declare)

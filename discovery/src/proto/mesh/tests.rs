@@ -264,7 +264,7 @@ fn what_is_said_is_bounded() {
 }
 
 #[test]
-fn a_peer_is_asked_out_of_turn_until_its_list_has_arrived() {
+fn a_peer_is_asked_early_until_its_list_has_arrived() {
     let mut state = met(&[(1, true), (2, true)]);
     let peer = instance(2, 1);
     assert!(!state.awaits_list_of(&peer), "the peer is not known to run the service yet");

@@ -71,7 +71,7 @@ impl Lines {
         self.update(actor, Duration::ZERO, |line| line.running.extend(is_running.then_some(job)));
     }
 
-    /// Returns whether it is the job's turn. If not, the caller must end the attempt.
+    /// Returns whether the job may run. If not, the caller must end the attempt.
     pub(crate) fn admit(&mut self, now: Duration, job: JobId, place: Place) -> bool {
         let actor = self.join(job, place);
         self.update(actor, now + RECHECK_DELAY, |line| {

@@ -48,7 +48,7 @@ pub(crate) struct Roster {
     returned: VecDeque<Returned>,
     /// The attempts that exclude each other, by a coalescing key or, for suspects, by their node. Those that have ended do not
     /// count, and are removed lazily.
-    turns: OrdMap<String, Vec<AttemptId>>,
+    exclusive: OrdMap<String, Vec<AttemptId>>,
     /// The workers that may have orders to fetch.
     with_orders: OrdSet<WorkerId>,
     totals: Totals,
@@ -263,7 +263,7 @@ impl Roster {
             before < MESSAGE_BYTES
         };
         let count = start.iter().take_while(fits).count();
-        let suspects = self.turns.get(&id.node).into_iter().flatten();
+        let suspects = self.exclusive.get(&id.node).into_iter().flatten();
         let suspects = suspects.filter(|id| start.iter().take(count).any(|it| it.attempt == **id));
         kill.extend(suspects.map(|it| it.suspect_mark()));
         let orders = Orders { start: start.drain(..count).collect(), kill: std::mem::take(kill) };
@@ -343,7 +343,7 @@ impl Roster {
             };
             self.end(&worker, attempt, Outcome::Failed(failure));
         }
-        self.turns.retain(|_, holders| holders.iter().any(|it| self.attempts.contains_key(it)));
+        self.exclusive.retain(|_, holders| holders.iter().any(|it| self.attempts.contains_key(it)));
     }
 }
 
@@ -401,14 +401,14 @@ impl Roster {
         self.with_orders.insert(id.clone());
     }
 
-    /// Gives an attempt a turn, or returns its postponement if another attempt has that turn.
-    pub(crate) fn take_turn(
+    /// Gives an attempt exclusive use of a key, or returns its postponement if another attempt has that key.
+    pub(crate) fn take_exclusive(
         &mut self,
-        turn: &str,
+        key: &str,
         attempt: AttemptId,
         cause: Cause,
     ) -> Option<Outcome> {
-        let holders = self.turns.entry(turn.to_owned()).or_default();
+        let holders = self.exclusive.entry(key.to_owned()).or_default();
         holders.retain(|it| self.attempts.contains_key(it));
         holders.push(attempt);
         (holders.len() > 1).then(|| cause.outcome())

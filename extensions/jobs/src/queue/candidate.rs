@@ -39,7 +39,7 @@ use crate::tables::check_queue_moved;
 /// For how long a head may stand still, in addition to the time of one commit. Half of it exceeds the time between renewals.
 const HEAD_LEASE: Duration = CHECK_INTERVAL.saturating_mul(3);
 
-/// How long a candidate waits after its own dispatcher has exited, which gives the other nodes the first turn.
+/// How long a candidate waits after its own dispatcher has exited, which lets the other nodes try first.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. Their workers

@@ -327,7 +327,7 @@ impl Dispatcher {
         let mut refusal = refusal.or_else(|| self.take_key(attempt, key.as_ref()));
         let roster = &mut self.workers.roster;
         if is_suspect && refusal.is_none() {
-            refusal = roster.take_turn(&worker.node, attempt, Cause::Suspect);
+            refusal = roster.take_exclusive(&worker.node, attempt, Cause::Suspect);
         }
         match refusal {
             Some(outcome) => roster.refuse(attempt, outcome),
@@ -337,7 +337,7 @@ impl Dispatcher {
 
     /// Returns a postponement if the key coalesces, and another attempt has it.
     fn take_key(&mut self, attempt: AttemptId, key: Option<&Key>) -> Option<Outcome> {
-        self.workers.roster.take_turn(key?.coalescing()?, attempt, Cause::KeyBusy)
+        self.workers.roster.take_exclusive(key?.coalescing()?, attempt, Cause::KeyBusy)
     }
 
     fn settle(&mut self, Resumption { returned, options }: Resumption) {

@@ -2,7 +2,7 @@
 //!
 //! The dispatcher postpones the reminders behind the first of a line, so they occupy no slot, and can be cancelled,
 //! replaced and paused like any waiting job. Before a step, the dispatcher reads the status of the first job of each
-//! line that has become idle, and again every 20 s while the line stays idle. If that job has only waited for its turn,
+//! line that has become idle, and again every 20 s while the line stays idle. If that job has only waited in the line,
 //! the dispatcher makes it due as `retry` does, with its own due time in the tables and with the current time in
 //! Postgres, and if it is gone, the next job is checked.
 
@@ -47,7 +47,7 @@ impl Ordering {
         Ok(ordering)
     }
 
-    /// Returns the outcome of an attempt that has just been claimed, if it is not the reminder's turn.
+    /// Returns the outcome of an attempt that has just been claimed, if the reminder must wait in its line.
     pub(crate) fn refusal(
         &mut self,
         now: Duration,
@@ -60,7 +60,7 @@ impl Ordering {
     }
 }
 
-/// Checks the first job of a line, and wakes it if it has only waited for its turn. With its own due time, it does not
+/// Checks the first job of a line, and wakes it if it has only waited in the line. With its own due time, it does not
 /// wait behind the later reminders of other actors.
 pub(crate) async fn check(store: &dyn QueueStore, job: JobId, due: Micros) -> Checked {
     let Ok(status) = store.job(job).await else { return Checked::Coming };

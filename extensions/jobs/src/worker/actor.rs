@@ -52,12 +52,12 @@ pub(super) struct WorkerActor {
     stop_reason: Option<ExitReason>,
     /// When the jobs' time is up, counted from the start of the node's shutdown.
     interrupt_at: Option<Instant>,
-    suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
+    suspect: Option<(AttemptId, OwnedMutexGuard<SuspectLock>)>,
 }
 
 /// A node runs one [suspect](crate::proto::lifecycle::is_suspect) at a time. A dispatcher sees to that only within its queue.
 #[derive(Debug, Default)]
-struct SuspectTurn;
+struct SuspectLock;
 
 #[derive(Debug)]
 enum Connection {
@@ -402,7 +402,7 @@ impl WorkerActor {
     fn obey(&mut self, Orders { mut start, kill }: Orders, cx: &Cx<Self>) {
         if let Some(index) = start.iter().position(|it| kill.contains(&it.attempt.suspect_mark())) {
             match cx.node().extension(Mutex::default).try_lock_owned() {
-                Ok(turn) => self.suspect = start.get(index).map(|it| (it.attempt, turn)),
+                Ok(guard) => self.suspect = start.get(index).map(|it| (it.attempt, guard)),
                 Err(_) => {
                     self.attempts
                         .refuse_with(start.remove(index).attempt, Cause::Suspect.outcome());

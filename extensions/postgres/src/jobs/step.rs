@@ -39,7 +39,7 @@ const COMMIT: &str = "
 /// A job that was unlocked waits for the next recheck, so jobs that were read ahead may start first.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The most deferred outcomes that one recheck tries to apply. The others take their turns in later ones.
+/// The most deferred outcomes that one recheck tries to apply. The others wait for later ones.
 const RETRIED_MAX: usize = 256;
 
 /// For how many steps a dispatcher reads jobs at once while the queue has a backlog.

@@ -28,7 +28,7 @@ pub(super) struct Connections {
     idle: Mutex<Vec<Pooled>>,
     returned: Notify,
     /// Held by the first caller that waits.
-    turn: tokio::sync::Mutex<()>,
+    front: tokio::sync::Mutex<()>,
     /// Held during a login, and during the pause before it.
     failure: Arc<tokio::sync::Mutex<Option<FailedLogin>>>,
     /// Each open connection has a clone.
@@ -59,7 +59,7 @@ impl Connections {
         began: Instant,
     ) -> Result<Pooled, DatabaseError> {
         let _waiting = Arc::clone(&self.waiting);
-        let _turn = self.turn.lock().await;
+        let _front = self.front.lock().await;
         loop {
             if let Some(pooled) = self.idle.lock().pop() {
                 return Ok(pooled);

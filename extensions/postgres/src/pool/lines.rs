@@ -1,8 +1,8 @@
-//! The lines in which statements that lock the same row wait for their turns.
+//! The lines in which statements that lock the same row wait for each other.
 //!
-//! Statements normally pass their turn on before they are sent, so their round trips overlap. While the line's latest answer is
+//! Statements normally leave the line before they are sent, so their round trips overlap. While the line's latest answer is
 //! a conflict they keep it until they are done, because they would otherwise each hold a connection just to run into the server's
-//! lock timeout. A statement that has met a conflict itself joins the line once more and then keeps its turn, so it cannot starve.
+//! lock timeout. A statement that has met a conflict itself joins the line once more and then stays at the front, so it cannot starve.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) struct LineEntry<'a> {
 }
 
 pub(super) struct Line {
-    pub(super) turn: Semaphore,
+    pub(super) front: Semaphore,
     conflicts: Mutex<Option<Conflicts>>,
 }
 
@@ -45,7 +45,7 @@ struct Conflicts {
 impl Lines {
     /// A statement without a key has a line of its own.
     pub(super) fn join<'a>(&'a self, key: Option<&'a [u8]>) -> LineEntry<'a> {
-        let new = || Arc::new(Line { turn: Semaphore::new(1), conflicts: Mutex::default() });
+        let new = || Arc::new(Line { front: Semaphore::new(1), conflicts: Mutex::default() });
         let line = key.map_or_else(new, |key| {
             let mut lines = self.0.lock();
             let occupied =

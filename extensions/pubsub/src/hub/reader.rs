@@ -10,7 +10,7 @@ use super::{Channel, Hub, RingKey, Value, Waiter};
 use crate::proto::ring::{Cursor, Item, Spent};
 
 /// How many items are read for one unit of tokio's cooperative budget. A task has 128 units, so a reader can empty a full ring
-/// before it must yield. Otherwise the server would add more in each turn than the reader takes.
+/// before it must yield. Otherwise the server would add more in each time slice than the reader takes.
 const ITEMS_PER_BUDGET_UNIT: u64 = 16;
 
 /// A reader. Its owner must pass it to [`Hub::leave`].

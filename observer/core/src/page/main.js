@@ -9,7 +9,7 @@ const CHIPS_MAX = 10;
 /** The page before anything is drawn. */
 const blank = `<!doctype html>${document.documentElement.outerHTML}`;
 const [main, notice, tabs, source, search] = ['main', 'notice', 'tabs', 'source', 'text'].map(id => document.getElementById(id));
-let token = '', turn = 0, timer, isPressed = false;
+let token = '', generation = 0, timer, isPressed = false;
 
 /** The place in the address. A token is taken out of it, so that a link can be passed on. */
 function readPlace() {
@@ -33,7 +33,7 @@ function chooser(nodes, place) {
 
 async function refresh(isNew) {
   clearTimeout(timer);
-  const mine = ++turn, place = readPlace(), view = VIEWS.get(place.view);
+  const mine = ++generation, place = readPlace(), view = VIEWS.get(place.view);
   if (isNew) {
     tabs.replaceChildren(...[...VIEWS].map(([name, { title }]) => el('a', { href: href({ view: name, node: place.node }), 'aria-current': name === place.view && 'page' }, title)));
     search.value = place.q ?? '';
@@ -41,7 +41,7 @@ async function refresh(isNew) {
   if (document.hidden) return;
   try {
     const reports = await Promise.all(Object.entries(view.queries(place)).map(async ([name, query]) => [name, await ask(query, token)]));
-    if (mine !== turn) return;
+    if (mine !== generation) return;
     const { observer, nodes } = reports[0][1];
     // Not under the hand of somebody who clicks, chooses or copies.
     if (isNew || !(isPressed || document.activeElement.tagName === 'SELECT' || !getSelection().isCollapsed)) {
@@ -52,7 +52,7 @@ async function refresh(isNew) {
     tell(null);
     forgetOld();
   } catch (error) {
-    if (mine !== turn) return;
+    if (mine !== generation) return;
     tell(error instanceof Refused ? error.message : `The observer does not answer, so this data is out of date. (${error.message})`);
   }
   if (!saved) timer = setTimeout(refresh, POLL_MS);

@@ -60,7 +60,7 @@ impl State {
         Ok(())
     }
 
-    /// Founds a group if it is this node's turn, and returns whether it has.
+    /// Founds a group if that falls to this node, and returns whether it has.
     pub(super) fn bootstrap(&mut self, now: Duration, outgoing: &mut Outgoing) -> bool {
         let Some(voters) = self.membership.bootstrap_voters(self.id) else { return false };
         let group = Group { family: self.random.next(), began: self.clock(now), salt: 0 };

@@ -9,7 +9,7 @@ fn drain(outgoing: &mut Outgoing, incoming: &mut Incoming) -> Vec<Whole> {
 }
 
 #[test]
-fn messages_take_turns_and_come_out_whole_and_in_the_order_of_their_key() {
+fn messages_alternate_and_come_out_whole_and_in_the_order_of_their_key() {
     let mut outgoing = Outgoing::default();
     let mut incoming = Incoming::default();
     let long = |byte: u8, fragments: usize| vec![byte; fragments * FRAGMENT_BYTES - 1];
