@@ -18,6 +18,7 @@
 //! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
 //! | `caller` | the calls that wait in that queue |
+//! | `sent_calls` | whether a refused call can be repeated in order |
 //! | `pool`, `open_calls` | the router of a process group, and how busy its members are |
 //! | `fixed` | the router of a `Ref` that was made from a pid |
 //! | `relay` | the first call to a key, which its host passes on |
@@ -49,6 +50,7 @@ pub(crate) mod remote_names;
 pub(crate) mod reservation;
 pub(crate) mod returns;
 pub(crate) mod router;
+mod sent_calls;
 mod sharing;
 mod shutdown;
 mod starts;

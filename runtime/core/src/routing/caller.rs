@@ -8,6 +8,8 @@ use tokio::sync::oneshot;
 use super::error::RefError;
 use super::locator::Need;
 use super::router::{Binding, Instance, Router};
+use super::sent_calls::SentCall;
+use crate::error::CallError;
 
 /// If this is dropped, the caller tries again.
 pub(super) enum Caller {
@@ -51,12 +53,25 @@ impl Caller {
 
 impl Router {
     /// Waits until a call may be sent in order with both earlier and later messages. The first poll takes its place.
-    pub(super) async fn turn(self: &Arc<Self>, need: Need) -> Result<Turn, RefError> {
+    ///
+    /// `refused` is the call itself if an instance has refused it.
+    pub(super) async fn turn(
+        self: &Arc<Self>,
+        need: Need,
+        refused: Option<&SentCall>,
+    ) -> Result<Turn, RefError> {
         self.note_wait();
         let admitted = {
             let mut route = self.lock_current();
-            let ready = route.direct().filter(|bound| bound.meets(need) && !bound.is_starting());
-            if let Some(bound) = ready {
+            if let Some(call) = refused {
+                // The sender runs meanwhile. Its next message is either noted by now, or finds this call in the queue.
+                if !call.is_latest() {
+                    return Err(CallError::NoProc.into());
+                }
+            } else if let Some(bound) = route.direct()
+                && bound.meets(need)
+                && !bound.is_starting()
+            {
                 return Ok(Turn::at_once(bound.instance.clone()));
             }
 

@@ -25,6 +25,7 @@ use super::open_calls::OpenCall;
 use super::reference::Target;
 use super::relay::HostRequest;
 use super::router::{Instance, Mode, Router};
+use super::sent_calls::SentCall;
 use crate::actor::Actor;
 use crate::actor::context::Continuation;
 use crate::error::CallError;
@@ -54,7 +55,7 @@ const NO_DETOUR: &str =
 /// A call through a [`Ref`](crate::Ref) that has not been sent yet. Await it to get the reply, or a [`RefError`].
 ///
 /// If an instance exits or moves before it begins to handle the call, the call goes to the next instance. A call whose
-/// handler has begun is never repeated.
+/// handler has begun is never repeated, nor is one that would lose its order: see [`RefCall::send`].
 ///
 /// # Cancel safety
 /// If the future is dropped early, the actor may have been started, and the call may still be handled.
@@ -168,8 +169,8 @@ trait AnyCall: Send {
     /// Whether a full mailbox cannot refuse the call.
     fn outlasts_overload(&self) -> bool;
 
-    /// Whether the caller may be sending further messages meanwhile.
-    fn is_detached(&self) -> bool;
+    /// Returns `None` if the caller awaits the call, and so sends no further messages meanwhile.
+    fn sent(&self) -> Option<&SentCall>;
 
     /// Lets a reply that is a stream count as an open call.
     fn keep_open(&mut self, open: OpenCall);
@@ -215,8 +216,8 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         self.watch.is_some()
     }
 
-    fn is_detached(&self) -> bool {
-        self.detached.is_some()
+    fn sent(&self) -> Option<&SentCall> {
+        Some(&self.detached.as_ref()?.sent)
     }
 
     fn keep_open(&mut self, open: OpenCall) {
@@ -260,7 +261,8 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
     }
 
     fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError> {
-        let lane = self.detached.as_ref().map_or_else(LaneKey::of_sender, |detached| detached.lane);
+        let lane =
+            self.detached.as_ref().map_or_else(LaneKey::of_sender, |detached| detached.sent.lane);
         self.pending = Some(PendingCall::remote(to, lane, &self.message, self.decode, timeout)?);
         Ok(())
     }
@@ -347,7 +349,7 @@ async fn send(
     // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
     // Nor does one from a continuation of a stopping actor.
     let start_wait_max = match Continuation::waiting_actor() {
-        Some(actor) if !call.is_detached() => continued::wait_max(actor.core()),
+        Some(actor) if call.sent().is_none() => continued::wait_max(actor.core()),
         Some(_) | None => router.context.node.start_wait_max(),
     };
     let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
@@ -355,7 +357,8 @@ async fn send(
     let found_by =
         if find_max < timeout { until - timeout.saturating_sub(find_max) } else { until };
     let wait_for_key = |position| (Callee::Key(address()), Awaited::Call { method, position });
-    let is_detached = call.is_detached();
+    let is_detached = call.sent().is_some();
+    let mut was_refused = false;
     let mut bound = if is_detached { None } else { router.pid_now(need) };
     if bound.is_none()
         && !is_detached
@@ -378,7 +381,8 @@ async fn send(
         } else {
             router.check_type(call.message().actor_type(), None).map_err(RefError::Mismatch)?;
             refuse_if_ancestor(router, None)?;
-            let finding = timeout_at(found_by, find(router, need, is_detached));
+            let refused = if was_refused { call.sent() } else { None };
+            let finding = timeout_at(found_by, find(router, need, is_detached, refused));
             let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
             // Boxed, so that the future of a call to a known instance stays small.
             let found = Box::pin(Waiting::during(finding, wait_in_router)).await;
@@ -397,6 +401,7 @@ async fn send(
         if let Some(answer) = attempt(&instance, call, left, hold).await {
             return answer.map_err(|error| explain(router, call, Some(&instance), error));
         }
+        was_refused = true;
         if call.message().actor_type().is_proxy() {
             instance.check_type(call.message()).map_err(RefError::Mismatch)?;
         }
@@ -427,8 +432,17 @@ fn explain(
     error.into()
 }
 
-async fn find(router: &Arc<Router>, need: Need, is_detached: bool) -> Result<Turn, RefError> {
-    if is_detached { router.turn(need).await } else { router.pid(need).await.map(Turn::at_once) }
+async fn find(
+    router: &Arc<Router>,
+    need: Need,
+    is_detached: bool,
+    refused: Option<&SentCall>,
+) -> Result<Turn, RefError> {
+    if is_detached {
+        router.turn(need, refused).await
+    } else {
+        router.pid(need).await.map(Turn::at_once)
+    }
 }
 
 /// Sends a call to an instance that has no successor.

@@ -50,7 +50,7 @@ use crate::remote::reserved_refs;
 /// - A **cast** never waits. It is queued on this node until an instance can take it: see [Queued casts](#queued-casts).
 /// - A cast through `waiting()` waits for room in that queue: see [`WaitingCast`](crate::WaitingCast).
 ///
-/// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
+/// Casts and calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
 /// instance of an actor. Messages that a singleton or a keyed actor has
 /// not begun to handle go to its next instance. Any other actor drops its mailbox when it exits; only the calls from its own node that
 /// are ahead of all queued casts go to its next instance. Casts are also lost if the node that holds them is lost, or if the connection

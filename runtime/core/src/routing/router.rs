@@ -25,6 +25,7 @@ use super::locator::{Location, Need, Retry};
 use super::pool::Pool;
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
+use super::sent_calls::LatestCalls;
 use super::wait_clock::{Stamp, WaitClock};
 use crate::actor::Actor;
 use crate::error::CastError;
@@ -56,6 +57,8 @@ pub(crate) struct Router {
     pub(super) route: Mutex<ActiveRoute>,
     /// Set by the first cast. A router that only serves calls does not need it.
     casting: OnceLock<Casting>,
+    /// Set by the first call that is sent or forwarded.
+    pub(super) latest_calls: OnceLock<Arc<LatestCalls>>,
     has_relayed: AtomicBool,
 }
 
@@ -185,6 +188,7 @@ impl Router {
             mode,
             route: Mutex::default(),
             casting: OnceLock::new(),
+            latest_calls: OnceLock::new(),
             has_relayed: false.into(),
         }
     }
@@ -222,6 +226,7 @@ impl Router {
 
     /// The pid to which a caller may send at once, if there is one.
     pub(super) fn pid_now(&self, need: Need) -> Option<Instance> {
+        self.note_message();
         let bound = self.lock_current().direct().filter(|bound| bound.meets(need)).cloned()?;
         if !bound.location.has_started {
             self.note_wait();
@@ -490,6 +495,7 @@ impl Router {
             return pool.send_directly(self, message);
         }
 
+        self.note_message();
         let route = self.lock_current();
         let bound = route.direct().filter(|bound| !bound.is_starting()).cloned()?;
         let lane = LaneKey::of_sender().to(self.context.actor);

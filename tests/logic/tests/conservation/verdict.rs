@@ -105,7 +105,7 @@ impl Verdict<'_> {
             "Overloaded" => self.permits_overload(entry),
             "Timeout" => is_at_deadline && entry.kind.is_impatient(),
             "Unavailable" => is_at_deadline && (entry.kind.is_impatient() || is_gone),
-            "NoProc" => is_gone,
+            "NoProc" => is_gone || self.may_be_refused(entry),
             "Down" if entry.is_handled() => self.ledger.crashed_on == Some(id),
             "Down" => self.may_be_discarded(entry),
             "Start" => {
@@ -113,6 +113,14 @@ impl Verdict<'_> {
             }
             _ => false,
         }
+    }
+
+    /// Whether an instance may have refused a sent call, which cannot be repeated ahead of the casts that have followed it.
+    fn may_be_refused(&self, entry: &Entry) -> bool {
+        entry.kind == Kind::SentCall
+            && !is_calm(entry)
+            && self.case.event != Event::Nothing
+            && self.case.address != Address::Group
     }
 
     fn permits_overload(&self, entry: &Entry) -> bool {
@@ -170,22 +178,13 @@ impl Verdict<'_> {
         let mut latest = BTreeMap::new();
         for &id in &self.ledger.handled {
             let entry = &entries[id];
-            // A repeated call may be late, but never early.
-            if may_be_repeated(entry)
-                && latest.get(&entry.sender).is_some_and(|previous| *previous > id)
-            {
-                continue;
-            }
-
             let Some(previous) = latest.insert(entry.sender, id) else { continue };
             if previous > id {
                 return Err(format!("{:?} overtook {entry:?}", entries[previous]));
             }
 
             let is_skipped = |cast: &&Entry| cast.sender == entry.sender && cast.is_lost_cast();
-            // A repeated call outlives the mailbox in which the casts behind it were dropped.
             if entries[previous].handled_by == entry.handled_by
-                && !may_be_repeated(&entries[previous])
                 && let Some(skipped) = entries[previous..id].iter().find(is_skipped)
             {
                 return Err(format!("a running instance skipped {skipped:?}"));
@@ -269,11 +268,6 @@ impl Verdict<'_> {
 
 fn is_calm(entry: &Entry) -> bool {
     matches!(entry.sent_in, Phase::Before | Phase::After)
-}
-
-/// Whether the first instance may have refused a sent call, which was then sent again.
-fn may_be_repeated(entry: &Entry) -> bool {
-    entry.kind == Kind::SentCall && !is_calm(entry) && entry.handled_by != [0]
 }
 
 fn is_unhandled_with(entry: &Entry, kind: &str) -> bool {

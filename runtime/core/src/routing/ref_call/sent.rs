@@ -24,10 +24,11 @@ use crate::message::reply::{LocalCaller, Reply};
 use crate::message::trace::CapturedTrace;
 use crate::node::Node;
 use crate::reason::ExitReason;
-use crate::remote::carrier::{BoxFuture, LaneKey};
+use crate::remote::carrier::BoxFuture;
 use crate::routing::error::RefError;
 use crate::routing::first::first;
 use crate::routing::router::Router;
+use crate::routing::sent_calls::SentCall;
 
 type Answering<R> = BoxFuture<'static, Result<R, RefError>>;
 
@@ -40,8 +41,7 @@ pub struct PendingRefCall<R>(Answering<R>);
 
 /// What a call needs because a task continues it.
 pub(super) struct Detached {
-    /// The lane of the caller, whose later messages must stay behind the call.
-    pub(super) lane: LaneKey,
+    pub(super) sent: SentCall,
     /// Set when the original caller of a forwarded call has given up.
     pub(super) is_given_up: Arc<AtomicBool>,
     /// Informs the handler of the latest attempt, if that is local.
@@ -59,8 +59,9 @@ struct AbortOnDrop<T>(JoinHandle<T>);
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// Sends the call now, and returns a future for its reply, so that several calls can be in progress at once.
     ///
-    /// If the call has to wait for an instance, the caller's later messages wait behind it. They can overtake it only if an
-    /// instance exits without handling the call, which is then sent again.
+    /// The caller's later messages to this address never overtake the call, unless the address is a process group. So if an
+    /// instance exits without handling the call, it goes to the next one only if no such message has followed it. Otherwise it
+    /// fails with `NoProc`, which is safe to retry. The same applies to a call that is passed to [`Reply::forward`].
     ///
     /// This method does not fail itself: an error in sending becomes the result of the [`PendingRefCall`].
     pub fn send(self) -> PendingRefCall<R> {
@@ -96,7 +97,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             Err(error) => return Begun::Ended(Err(error)),
         };
 
-        let detached = Detached { lane: LaneKey::of_sender(), is_given_up, caller: None };
+        let detached = Detached { sent: router.note_sent_call(), is_given_up, caller: None };
         let mut rest: Answering<R> =
             Box::pin(CapturedTrace::carry(self.run(Some(Box::new(detached)))));
         match poll_once(&router.context.node, &mut rest) {

@@ -251,6 +251,32 @@ fn sent_calls_keep_their_place_while_they_wait_for_an_instance() {
 }
 
 #[test]
+fn a_sent_call_is_repeated_only_if_no_message_of_its_sender_has_followed_it() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        supervise(&b, spec::<Worker>(log.clone()).cluster_name("only")).await;
+
+        for node in [&a, &b] {
+            let worker = node.names().get::<Worker>("only");
+            let first = worker.record(0).await.unwrap();
+            worker.stall(60).unwrap();
+            let followed = worker.record(1).send();
+            worker.note(2).unwrap();
+            let latest = worker.record(3).send();
+            let of_another_sender = worker.clone();
+            node.task(async move { of_another_sender.stall(0).unwrap() });
+
+            sleep(secs(1)).await;
+            b.kill(&first);
+            assert_eq!(followed.await, Err(CallError::NoProc.into()));
+            assert_ne!(latest.await.unwrap(), first);
+            assert_eq!(std::mem::take(&mut *log.lock()), [0, 2, 3]);
+        }
+    });
+}
+
+#[test]
 fn a_forwarded_call_inherits_the_deadline_and_the_cancellation() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;

@@ -1,0 +1,66 @@
+//! Knows whether a sent or forwarded call is still the latest message of its sender to an address.
+//!
+//! Only such a call is repeated when an instance refuses it. A later message may already have reached the next instance, so
+//! any other call fails with `NoProc` instead of being handled out of order.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::router::Router;
+use crate::ordered::OrdMap;
+use crate::remote::carrier::LaneKey;
+
+/// The numbers of the open calls that no message has followed, by the [`LaneKey`] of their sender.
+#[derive(Default)]
+pub(super) struct LatestCalls(Mutex<OrdMap<u64, u64>>);
+
+/// Lists a call in [`LatestCalls`] until it ends, or its sender sends another message.
+pub(super) struct SentCall {
+    latest: Arc<LatestCalls>,
+    /// The lane of the sender, whose later messages must stay behind the call.
+    pub(super) lane: LaneKey,
+    number: u64,
+}
+
+impl Router {
+    /// Records a call as the latest message of the current sender.
+    pub(super) fn note_sent_call(&self) -> SentCall {
+        let latest = Arc::clone(self.latest_calls.get_or_init(Arc::default));
+        let lane = LaneKey::of_sender();
+        let number = self.context.node.next_ref();
+
+        latest.0.lock().insert(lane.0, number);
+        SentCall { latest, lane, number }
+    }
+
+    /// Records a cast or an awaited call of the current sender. Call this before the route is locked for that message.
+    #[inline]
+    pub(super) fn note_message(&self) {
+        if let Some(latest) = self.latest_calls.get() {
+            latest.forget_sender();
+        }
+    }
+}
+
+impl LatestCalls {
+    #[inline(never)]
+    fn forget_sender(&self) {
+        self.0.lock().remove(&LaneKey::of_sender().0);
+    }
+}
+
+impl SentCall {
+    pub(super) fn is_latest(&self) -> bool {
+        self.latest.0.lock().get(&self.lane.0) == Some(&self.number)
+    }
+}
+
+impl Drop for SentCall {
+    fn drop(&mut self) {
+        let mut latest = self.latest.0.lock();
+        if latest.get(&self.lane.0) == Some(&self.number) {
+            latest.remove(&self.lane.0);
+        }
+    }
+}
