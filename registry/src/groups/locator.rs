@@ -30,7 +30,7 @@ impl Groups {
     /// its member's node. The casts in the mailbox of a member that crashes are dropped, and are counted as lost.
     ///
     /// While the group has no member, calls wait until their timeout and then fail with `Unavailable`. Casts wait for 30 s,
-    /// and then become [dead letters](Node::dead_letters); that time does not run while a supervisor on the sender's node
+    /// and then become [dead letters](Node::dead_letters), unless a supervisor on this node or a connected one
     /// is restarting a member. All members must be of type `A`, or implement that interface: a message that is picked for
     /// another actor fails with `Mismatch` or `BadMessage`.
     #[doc(alias("pool", "load balancing"))]

@@ -24,6 +24,7 @@
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
 //! | `supervised_groups`, `reservation`, `remote_names` | whether a supervisor is going to start an instance |
+//! | `questions` | yes-or-no requests to a peer |
 //! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -43,6 +44,7 @@ pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod open_calls;
 mod pool;
+mod questions;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
 pub(crate) mod relay;

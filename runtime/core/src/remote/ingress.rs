@@ -244,6 +244,9 @@ impl SessionIngress {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
             Header::SkipChildren { to } => self.node.skip_children(to),
+            Header::IsGroupSupervised { call, group } => {
+                self.peer.on_is_group_supervised(&self.node, &group, call);
+            }
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::ChildName { name, change } => self.peer.on_child_name(&self.node, name, change),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
@@ -405,6 +408,7 @@ impl SessionIngress {
             | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }
+            | Header::IsGroupSupervised { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }

@@ -15,7 +15,7 @@ use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::first::first;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
-use super::pool::Offer;
+use super::pool::{Offer, Pool};
 use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
 use crate::escaped::Escaped;
 use crate::node::problems::Problem;
@@ -151,8 +151,7 @@ impl Driver {
             self.time_to_report()
         } else {
             clock.lock().start();
-            let oldest = router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
-            oldest.map_or(CAST_WAIT_MAX, |accepted_at| clock.lock().time_left(accepted_at))
+            self.time_to_expiry()
         };
 
         let locating = async {
@@ -174,6 +173,48 @@ impl Driver {
             let bound = router.bind(location);
             router.route.lock().located(bound);
             self.refusal = None;
+        } else if !self.is_supervised() {
+            match router.pool() {
+                Some(pool) => Box::pin(self.renew_or_drop_expired(pool)).await,
+                None => self.drop_expired(),
+            }
+        }
+    }
+
+    /// How much longer the oldest cast may wait without a supervisor.
+    fn time_to_expiry(&self) -> Duration {
+        let oldest = self.router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
+        match oldest {
+            Some(accepted_at) => self.router.casting().clock.lock().time_left(accepted_at),
+            None => CAST_WAIT_MAX,
+        }
+    }
+
+    /// Drops the expired casts of a process group, unless another node supervises a member.
+    async fn renew_or_drop_expired(&mut self, pool: &Pool) {
+        let router = Arc::clone(&self.router);
+        let Some(group) = router.context.locator.group(&router.key) else {
+            return self.drop_expired();
+        };
+        if !self.time_to_expiry().is_zero() {
+            return;
+        }
+
+        // A peer that is slow to answer must not keep the casts from a new member, or the younger casts from ageing.
+        let joined = async {
+            pool.until_member(&router).await;
+            None
+        };
+        let answered = async { Some(group.is_reserved_by_peer(&router.context.node).await) };
+        let clock = &router.casting().clock;
+        clock.lock().start();
+        let answer = first(joined, answered).await;
+        clock.lock().stop();
+
+        let Some(is_reserved_by_peer) = answer else { return };
+        if is_reserved_by_peer {
+            clock.lock().renew();
+            self.note_waited(CAST_WAIT_MAX);
         } else if !self.is_supervised() {
             self.drop_expired();
         }

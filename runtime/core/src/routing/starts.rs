@@ -8,30 +8,12 @@
 //! round trip. The host keeps the casts through failed starts, and reports a long wait.
 
 use std::sync::Arc;
-use std::task::Waker;
-
-use tokio::sync::oneshot;
 
 use super::router::Instance;
-use crate::error::CallError;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
-use crate::panics::send_answer;
-use crate::remote::carrier::LaneKey;
-use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
-use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{CallRef, Header};
-
-/// Receives the answer to [`Header::AwaitStart`].
-struct StartSlot(oneshot::Sender<bool>);
-
-impl ReplySlot for StartSlot {
-    fn fill(self: Box<Self>, _: Source<'_>, answer: Result<&[u8], CallError>) -> Option<Waker> {
-        send_answer(self.0, answer.is_ok());
-        None
-    }
-}
 
 impl Instance {
     /// Whether the instance may be in `init`. A node of release 0.1.4 cannot be asked, so its instances count as started.
@@ -48,14 +30,9 @@ impl Instance {
         match self {
             Self::Local(cell) => cell.core().until_init_ends().await,
             Self::Remote(pid) => {
-                let peer = pid.home();
-                let call = node.next_call();
-                let (sender, answer) = oneshot::channel();
-                peer.wait_for(call, Box::new(StartSlot(sender)));
-                let _forget = peer.slot_guard(call);
-
-                let header = Header::AwaitStart { call, to: pid.serial() };
-                peer.send_in_order(LaneKey::RETURNS, &header).is_ok() && answer.await == Ok(true)
+                let to = pid.serial();
+                let answer = pid.home().ask_whether(node, &|call| Header::AwaitStart { call, to });
+                answer.await
             }
         }
     }
@@ -76,8 +53,7 @@ impl Peer {
             {
                 peer.acknowledge(call);
             } else {
-                let refusal = Header::ReplyError { call, error: CallError::NoProc };
-                peer.send_notice(LaneKey::RETURNS, &refusal);
+                peer.deny(call);
             }
         });
     }

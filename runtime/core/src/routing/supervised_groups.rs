@@ -1,17 +1,23 @@
 //! Counts the children of this node's supervisors that join each process group. While a group has any, the casts that this
 //! node holds for it do not expire, and a drain waits for them.
+//!
+//! Another node asks for the count only when its casts are about to expire. Announcing each reservation instead would cost
+//! every supervised member a message to every node.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::address::Routing;
 use super::router::Router;
 use crate::node::Node;
 use crate::ordered::OrdMap;
+use crate::remote::peer::Peer;
+use crate::remote::wire::{CallRef, Header};
 
-/// Identifies a process group.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// Identifies a process group. It is sent in headers.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupId {
     /// The name of its scope.
     pub scope: String,
@@ -37,6 +43,33 @@ impl GroupId {
         }
     }
 
+    fn is_reserved(&self, node: &Node) -> bool {
+        let Some(groups) = node.find_extension::<ReservedGroups>() else { return false };
+        groups.0.lock().contains_key(self)
+    }
+
+    /// Asks all connected nodes whether they supervise a member. A node of release 0.1.4 cannot be asked.
+    pub(super) async fn is_reserved_by_peer(&self, node: &Node) -> bool {
+        let mut answers = Vec::new();
+        for name in node.nodes() {
+            if let Some(peer) = node.connected_peer(&name)
+                && peer.knows_extended_headers()
+            {
+                answers.push(peer.ask_whether(node, &|call| Header::IsGroupSupervised {
+                    call,
+                    group: Box::new(self.clone()),
+                }));
+            }
+        }
+
+        for answer in answers {
+            if answer.await {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Returns the group's routers that have something queued.
     pub(super) fn driven_routers(&self, node: &Node) -> Vec<Arc<Router>> {
         let Some(routing) = node.find_extension::<Routing>() else { return Vec::new() };
@@ -47,11 +80,28 @@ impl GroupId {
 }
 
 impl Router {
-    /// Whether a supervisor runs an instance or a member, or is going to start one.
+    /// Whether a supervisor runs an instance, or is going to start one. For a process group, only this node's supervisors count.
     pub(super) fn is_supervised(&self) -> bool {
         let locator = &self.context.locator;
-        let Some(group) = locator.group(&self.key) else { return locator.is_supervised(&self.key) };
-        let groups = self.context.node.find_extension::<ReservedGroups>();
-        groups.is_some_and(|groups| groups.0.lock().get(&group).is_some())
+        match locator.group(&self.key) {
+            Some(group) => group.is_reserved(&self.context.node),
+            None => locator.is_supervised(&self.key),
+        }
+    }
+}
+
+impl Peer {
+    /// Handles [`Header::IsGroupSupervised`].
+    pub(crate) fn on_is_group_supervised(
+        self: &Arc<Self>,
+        node: &Node,
+        group: &GroupId,
+        call: CallRef,
+    ) {
+        if group.is_reserved(node) {
+            self.acknowledge(call);
+        } else {
+            self.deny(call);
+        }
     }
 }

@@ -15,6 +15,8 @@ pub(super) struct WaitClock {
     running_since: Option<Instant>,
     /// The reading after the latest removal of the supervised child.
     removed_at: Stamp,
+    /// The reading at which another node last confirmed that it supervises a member of the process group.
+    renewed_at: Stamp,
 }
 
 /// A reading of a [`WaitClock`], in milliseconds. It is sent in headers.
@@ -41,13 +43,20 @@ impl WaitClock {
         self.removed_at = self.now();
     }
 
+    /// Gives all casts that were accepted so far their full time again.
+    pub(super) fn renew(&mut self) {
+        self.renewed_at = self.now();
+    }
+
     pub(super) fn was_removed_since(&self, stamp: Stamp) -> bool {
         stamp < self.removed_at
     }
 
     /// How much longer a cast that was accepted at `stamp` may wait.
     pub(super) fn time_left(&self, stamp: Stamp) -> Duration {
-        CAST_WAIT_MAX.saturating_sub(self.total().saturating_sub(Duration::from_millis(stamp.0)))
+        let since = Duration::from_millis(stamp.max(self.renewed_at).0);
+        let waited = self.total().saturating_sub(since);
+        CAST_WAIT_MAX.saturating_sub(waited)
     }
 
     fn total(&self) -> Duration {

@@ -158,9 +158,7 @@ impl Verdict<'_> {
     /// Whether a cast may have found no instance.
     fn may_be_undelivered(&self, entry: &Entry) -> bool {
         let Case { address, event, .. } = self.case;
-        // Only its own node knows that the member of a group is supervised.
-        let is_remote_group = address == Address::Group && entry.node != self.ledger.instances[0];
-        if (address == Address::Key || is_remote_group) && event == Event::LongOutage {
+        if address == Address::Key && event == Event::LongOutage {
             return !is_calm(entry);
         }
         // A pid on the actor's own node refuses the cast instead.

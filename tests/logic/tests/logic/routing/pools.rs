@@ -7,6 +7,7 @@ use starlings::NodeBuilder;
 use starlings::actors::{DeadLetterReason, Items};
 use starlings::groups::Pick;
 use starlings::prelude::*;
+use starlings::supervision::Backoff;
 use starlings_fixtures::world::{cluster, fix_delay, plain, simulate};
 use starlings_fixtures::{Counter, DEADLINE, alone, ms, on_all, secs, supervise};
 use tokio::time::{Instant, sleep, timeout};
@@ -209,6 +210,32 @@ async fn messages_wait_for_a_member_and_errors_name_their_cause() {
     }
     let unnamed = node.groups().get::<Worker>("", Pick::Random);
     assert_eq!(unnamed.record(0).await.unwrap_err().kind(), "BadAddress");
+}
+
+#[test]
+fn casts_wait_for_as_long_as_another_node_supervises_a_member() {
+    simulate(async |world| {
+        let [a, _b, c] = cluster(&world, ["a", "b", "c"]).await;
+        let log = Log::default();
+        let slow = Backoff::new(secs(150), secs(150));
+        let child = spec::<Worker>(log.clone()).id("member").group(GROUP).backoff(slow);
+        let supervisor = Supervisor::one_for_one().child(child).start(&c).await.unwrap();
+        let pool = pool(&a, Pick::Random);
+        let mut letters = a.dead_letters();
+
+        c.kill(&pool.record(0).await.unwrap());
+        sleep(secs(1)).await;
+        pool.note(1).unwrap();
+        sleep(secs(65)).await;
+        assert!(a.groups().snapshot(GROUP).is_empty());
+        pool.record(2).timeout(secs(300)).await.unwrap();
+        assert_each_once(&log, 3).await;
+
+        supervisor.terminate_child("member".into()).await.unwrap().unwrap();
+        pool.note(3).unwrap();
+        let letter = timeout(secs(31), letters.recv()).await.unwrap().unwrap();
+        assert_eq!(letter.reason, DeadLetterReason::NoOwner);
+    });
 }
 
 #[test]
