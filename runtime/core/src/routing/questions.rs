@@ -11,7 +11,7 @@ use crate::panics::send_answer;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
-use crate::remote::slots::ReplySlot;
+use crate::remote::pending_requests::ReplySlot;
 use crate::remote::wire::{CallRef, Header};
 
 struct AnswerSlot(oneshot::Sender<bool>);

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use super::router::Instance;
-use crate::life::cell::AnyCell;
+use crate::actor::cell::AnyCell;
 use crate::node::Node;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
