@@ -16,11 +16,11 @@ pub(super) enum Caller {
     /// Its sender sends nothing else meanwhile, so the queue moves on as soon as it is admitted.
     Awaited(oneshot::Sender<Result<Arc<Binding>, RefError>>),
     /// Later messages of its sender may be behind it, so the queue stands still until the call has left.
-    Sent(oneshot::Sender<Result<Turn, RefError>>),
+    Sent(oneshot::Sender<Result<Admission, RefError>>),
 }
 
 /// The permission to send a call to an instance.
-pub(super) struct Turn {
+pub(super) struct Admission {
     pub(super) instance: Instance,
     pub(super) hold: Option<Hold>,
 }
@@ -28,8 +28,8 @@ pub(super) struct Turn {
 /// Makes the driver wait until it is dropped.
 pub(super) type Hold = oneshot::Sender<Infallible>;
 
-impl Turn {
-    /// A turn for which nobody waits.
+impl Admission {
+    /// An admission for which nobody waits.
     pub(super) const fn at_once(instance: Instance) -> Self {
         Self { instance, hold: None }
     }
@@ -55,11 +55,11 @@ impl Router {
     /// Waits until a call may be sent in order with both earlier and later messages. The first poll takes its place.
     ///
     /// `refused` is the call itself if an instance has refused it.
-    pub(super) async fn turn(
+    pub(super) async fn admit_sent_call(
         self: &Arc<Self>,
         need: Need,
         refused: Option<&SentCall>,
-    ) -> Result<Turn, RefError> {
+    ) -> Result<Admission, RefError> {
         self.note_wait();
         let admitted = {
             let mut route = self.lock_current();
@@ -72,7 +72,7 @@ impl Router {
                 && bound.meets(need)
                 && !bound.is_starting()
             {
-                return Ok(Turn::at_once(bound.instance.clone()));
+                return Ok(Admission::at_once(bound.instance.clone()));
             }
 
             let (caller, admitted) = oneshot::channel();
@@ -84,12 +84,13 @@ impl Router {
         };
 
         // The driver drops its callers only when the node has shut down.
-        let unavailable = |_| RefError::Unavailable(self.context.address_of(&self.key));
-        let turn = admitted.await.map_err(unavailable)??;
+        let Ok(answer) = admitted.await else { return Err(self.unavailable()) };
+        let admission = answer?;
+
         if need == Need::Started {
             self.context.locator.locate(&self.key, need).await?;
         }
-        Ok(turn)
+        Ok(admission)
     }
 
     /// Waits until the casts that are queued now have left.

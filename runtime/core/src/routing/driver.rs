@@ -1,37 +1,34 @@
 //! The task that empties the queue of a router. It exists only while casts or callers wait.
 
+mod waiting;
+
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
 
-use super::caller::{Caller, Turn};
+use super::caller::{Admission, Caller};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::first::first;
-use super::locator::{CAST_WAIT_MAX, Need, Retry};
-use super::pool::{Offer, Pool};
-use super::router::{ActiveRoute, Binding, Casting, Instance, Queued, Router, Unsent};
+use super::locator::{CAST_WAIT_MAX, Retry};
+use super::pool::Offer;
+use super::router::{ActiveRoute, Binding, Instance, Queued, Router, Unsent};
 use crate::diagnostics::problems::Problem;
 use crate::escaped::Escaped;
 use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::proto::routing::Step;
 use crate::remote::backpressure::ReceiverKey;
 
-/// How long to pause after a host has refused to start an instance. It equals the time for which a host keeps refusing
-/// after a failed start.
-const START_PAUSE: Duration = Duration::from_secs(1);
-
 const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they stay queued while it starts or its \
                          supervisor retries, and the log shows why its starts fail";
 
 struct Driver {
     router: Arc<Router>,
+    /// The pause before an instance that has refused a cast is tried again.
     retry: Retry,
     /// The pause before the members of a process group are checked for room again.
     room_retry: Retry,
@@ -39,6 +36,7 @@ struct Driver {
     refusal: Option<RefError>,
     /// How long casts have waited for a start since the last delivery or report.
     waited: Duration,
+    /// Whether a long wait has been logged.
     has_warned: bool,
 }
 
@@ -47,17 +45,20 @@ impl Router {
     pub(super) fn drive(self: &Arc<Self>, mut route: MutexGuard<'_, ActiveRoute>) {
         let is_needed = route.needs_driver();
         drop(route);
-        if is_needed {
-            let driver = Driver {
-                router: Arc::clone(self),
-                retry: Retry::default(),
-                room_retry: Retry::default(),
-                refusal: None,
-                waited: Duration::ZERO,
-                has_warned: false,
-            };
-            self.context.node.run(driver.run_and_wake(self.context.note_driven(self)));
+        if !is_needed {
+            return;
         }
+
+        let driver = Driver {
+            router: Arc::clone(self),
+            retry: Retry::default(),
+            room_retry: Retry::default(),
+            refusal: None,
+            waited: Duration::ZERO,
+            has_warned: false,
+        };
+        let listed_as = self.context.note_driven(self);
+        self.context.node.run(driver.run_and_wake(listed_as));
     }
 }
 
@@ -67,6 +68,7 @@ impl Driver {
     async fn run_and_wake(self, listed_as: Option<u64>) {
         let context = Arc::clone(&self.router.context);
         let node = &context.node;
+
         // The scope makes a drain count the delivered casts as accepted work.
         let mut run = pin!(NODE_TASK.scope((), self.run()));
         poll_fn(|cx| {
@@ -81,13 +83,16 @@ impl Driver {
         }
     }
 
+    /// Performs the steps of the route until nothing is queued.
     async fn run(mut self) {
         let router = Arc::clone(&self.router);
         let mut has_located = false;
         loop {
             // A new location is used at least once, even if routes change faster than they can be looked up.
-            let step = if has_located { router.route.lock() } else { router.lock_current() }.step();
+            let step =
+                if has_located { router.route.lock().step() } else { router.lock_current().step() };
             has_located = matches!(step, Step::Locate | Step::Admit(None, Caller::Sent(_)));
+
             match step {
                 Step::Flush(receipt) => {
                     receipt.confirm(&router.context.node).await;
@@ -102,11 +107,11 @@ impl Driver {
                 Step::Admit(bound, Caller::Sent(caller)) => {
                     Box::pin(self.admit_sent(bound, caller)).await;
                 }
-                Step::Admit(bound, Caller::Awaited(caller)) => {
-                    if let Some(bound) = bound {
-                        drop(caller.send(Ok(bound)));
-                    }
+                Step::Admit(Some(bound), Caller::Awaited(caller)) => {
+                    let _ = caller.send(Ok(bound));
                 }
+                // The caller tries again, and locates an instance itself.
+                Step::Admit(None, Caller::Awaited(caller)) => drop(caller),
                 Step::Idle => return router.wake_remaining_senders().await,
             }
             tokio::task::coop::consume_budget().await;
@@ -117,14 +122,18 @@ impl Driver {
     async fn admit_sent(
         &mut self,
         bound: Option<Arc<Binding>>,
-        caller: oneshot::Sender<Result<Turn, RefError>>,
+        caller: oneshot::Sender<Result<Admission, RefError>>,
     ) {
         if caller.is_closed() {
             return;
         }
-        if let Some(bound) = bound.as_ref().filter(|bound| !bound.is_starting()) {
+
+        if let Some(bound) = &bound
+            && !bound.is_starting()
+        {
             let (hold, released) = oneshot::channel();
-            drop(caller.send(Ok(Turn { instance: bound.instance.clone(), hold: Some(hold) })));
+            let admission = Admission { instance: bound.instance.clone(), hold: Some(hold) };
+            let _ = caller.send(Ok(admission));
             let _ = released.await;
             return;
         }
@@ -133,167 +142,6 @@ impl Driver {
         match bound {
             Some(bound) => self.wait_for_init(&bound).await,
             None => self.locate().await,
-        }
-    }
-
-    /// Waits for an instance, or until there is a reason to look at the queue again.
-    async fn locate(&mut self) {
-        let router = Arc::clone(&self.router);
-        let Casting { clock, supervision_changed, .. } = router.casting();
-        let changed = supervision_changed.notified();
-        if router.context.is_closed() {
-            return router.abandon();
-        }
-
-        let began = Instant::now();
-        let is_supervised = self.is_supervised();
-        let limit = if is_supervised {
-            self.time_to_report()
-        } else {
-            clock.lock().start();
-            self.time_to_expiry()
-        };
-
-        let locating = async {
-            match router.pool() {
-                Some(pool) => Ok(pool.until_member(&router).await),
-                None => router.context.locator.locate(&router.key, Need::Mailbox).await,
-            }
-        };
-        let found = interruptible(locating, changed, limit).await;
-        if let Some(Err(error)) = &found {
-            self.on_refusal(error).await;
-        }
-        clock.lock().stop();
-        if is_supervised {
-            self.note_waited(began.elapsed());
-        }
-
-        if let Some(Ok(location)) = found {
-            let bound = router.bind(location);
-            router.route.lock().located(bound);
-            self.refusal = None;
-        } else if !self.is_supervised() {
-            match router.pool() {
-                Some(pool) => Box::pin(self.renew_or_drop_expired(pool)).await,
-                None => self.drop_expired(),
-            }
-        }
-    }
-
-    /// How much longer the oldest cast may wait without a supervisor.
-    fn time_to_expiry(&self) -> Duration {
-        let oldest = self.router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
-        match oldest {
-            Some(accepted_at) => self.router.casting().clock.lock().time_left(accepted_at),
-            None => CAST_WAIT_MAX,
-        }
-    }
-
-    /// Drops the expired casts of a process group, unless another node supervises a member.
-    async fn renew_or_drop_expired(&mut self, pool: &Pool) {
-        let router = Arc::clone(&self.router);
-        let Some(group) = router.context.locator.group(&router.key) else {
-            return self.drop_expired();
-        };
-        if !self.time_to_expiry().is_zero() {
-            return;
-        }
-
-        // A peer that is slow to answer must not keep the casts from a new member, or the younger casts from ageing.
-        let joined = async {
-            pool.until_member(&router).await;
-            None
-        };
-        let answered = async { Some(group.is_reserved_by_peer(&router.context.node).await) };
-        let clock = &router.casting().clock;
-        clock.lock().start();
-        let answer = first(joined, answered).await;
-        clock.lock().stop();
-
-        let Some(is_reserved_by_peer) = answer else { return };
-        if is_reserved_by_peer {
-            clock.lock().renew();
-            self.note_waited(CAST_WAIT_MAX);
-        } else if !self.is_supervised() {
-            self.drop_expired();
-        }
-    }
-
-    /// Whether a supervisor is going to start an instance that can take the casts.
-    fn is_supervised(&self) -> bool {
-        self.refusal.is_none() && self.router.is_supervised()
-    }
-
-    async fn on_refusal(&mut self, error: &RefError) {
-        let router = &self.router;
-        let callers = router.route.lock().take_callers();
-        for caller in callers {
-            caller.fail(error.clone());
-        }
-
-        self.refusal = Some(error.clone());
-        if router.context.locator.is_gone(&router.key) {
-            router.on_child_removed();
-        } else {
-            sleep(START_PAUSE).await;
-        }
-    }
-
-    fn drop_expired(&self) {
-        let router = &self.router;
-        let Casting { clock, removal_count, .. } = router.casting();
-        let is_expired =
-            |cast: &Queued| clock.lock().time_left(cast.metadata.accepted_at).is_zero();
-        let expired = router.route.lock().expire(is_expired);
-        let Some(oldest) = expired.first() else { return };
-
-        let is_removed = clock.lock().was_removed_since(oldest.metadata.accepted_at);
-        if is_removed {
-            removal_count.fetch_add(1, Ordering::Release);
-        }
-
-        let reason = if is_removed && router.context.node.is_leaving() {
-            DeadLetterReason::Shutdown
-        } else if is_removed {
-            DeadLetterReason::child_removed()
-        } else if let Some(error) = &self.refusal {
-            DeadLetterReason::CannotStart(error.to_string())
-        } else {
-            DeadLetterReason::NoOwner
-        };
-        router.drop_casts(expired, &reason);
-    }
-
-    /// Waits until an instance has left `init`, or is no longer the current one.
-    async fn wait_for_init(&mut self, bound: &Binding) {
-        let router = Arc::clone(&self.router);
-        let Router { context, key, .. } = &*router;
-        let mut init = pin!(bound.instance.until_init_ends(&context.node));
-        router.note_starting();
-
-        loop {
-            let changed = first(
-                router.casting().supervision_changed.notified(),
-                context.locator.changed(key),
-            );
-            if context.is_closed() {
-                return router.abandon();
-            }
-            if !context.locator.is_current(key, &bound.location) {
-                return;
-            }
-
-            let began = Instant::now();
-            let ended = interruptible(init.as_mut(), changed, self.time_to_report()).await;
-            self.note_waited(began.elapsed());
-            match ended {
-                Some(true) => return bound.note_started(),
-                Some(false) => {
-                    return router.on_refused(bound.instance.pid(), &mut self.retry).await;
-                }
-                None => {}
-            }
         }
     }
 
@@ -320,16 +168,19 @@ impl Driver {
         context.node.report_problem(
             Problem::error("LongWaitForStart", &address, &why).described(LONG_WAIT),
         );
-        if !std::mem::replace(&mut self.has_warned, true) {
+        if !self.has_warned {
+            self.has_warned = true;
             tracing::warn!(node = %context.node.name(), address = %Escaped(&address), queued, "{LONG_WAIT}");
         }
     }
 
+    /// Offers a cast to an instance. If that refuses it, waits until the next attempt is due.
     async fn send(&mut self, to: &Instance, mut cast: Queued) {
         let router = Arc::clone(&self.router);
         let Some(Offer { member: to, sent }) = offer(&router, to, &mut cast) else {
             return router.route.lock().put_back(cast);
         };
+
         match sent {
             Ok(()) => {
                 self.waited = Duration::ZERO;
@@ -338,7 +189,7 @@ impl Driver {
             Err(Unsent::Closed) => {
                 router.route.lock().put_back(cast);
                 if router.pool().is_some() {
-                    // The members could take turns at refusing, so each refusal is followed by a pause.
+                    // The members could refuse one after another, so each refusal is followed by a pause.
                     self.room_retry.wait(router.context.locator.changed(&router.key)).await;
                 } else {
                     router.on_refused(to.pid(), &mut self.retry).await;
@@ -367,16 +218,19 @@ impl Driver {
                     elsewhere.await;
                     false
                 };
-                if !first(cell.push_when_room(&mut *cast.message), given_up).await {
+                let is_delivered = first(cell.push_when_room(&mut *cast.message), given_up).await;
+                if !is_delivered {
                     router.route.lock().put_back(cast);
                 }
             }
-            Instance::Remote(any) => {
-                let (method, lane) = (cast.message.identify(any.home()), cast.metadata.lane);
+            Instance::Remote(pid) => {
+                let method = cast.message.identify(pid.home());
+                let lane = cast.metadata.lane;
                 router.route.lock().put_back(cast);
+
                 if let Ok(method) = method {
-                    let receiver = ReceiverKey::of_actor(any.serial());
-                    first(any.home().ready_on(lane, receiver, method.key), elsewhere).await;
+                    let receiver = ReceiverKey::of_actor(pid.serial());
+                    first(pid.home().ready_on(lane, receiver, method.key), elsewhere).await;
                 }
             }
         }
@@ -386,25 +240,14 @@ impl Driver {
 /// Offers a queued cast to the instance that was located, or to any member if the address is a process group.
 fn offer(router: &Arc<Router>, located: &Instance, cast: &mut Queued) -> Option<Offer> {
     let Queued { message, metadata } = cast;
-    let (lane, accepted_at) = (metadata.lane, Some(metadata.accepted_at));
+    let lane = metadata.lane;
+    let accepted_at = Some(metadata.accepted_at);
     let _trace = metadata.trace.enter();
+
     if let Some(pool) = router.pool() {
         return pool.offer(router, &mut **message, lane, accepted_at);
     }
 
     let sent = router.send(router.route.lock(), located, &mut **message, lane, accepted_at);
     Some(Offer { member: located.clone(), sent })
-}
-
-/// Returns the output of `work`, unless `changed` completes or `limit` elapses first.
-async fn interruptible<T>(
-    work: impl Future<Output = T>,
-    changed: impl Future<Output = ()>,
-    limit: Duration,
-) -> Option<T> {
-    let interrupted = async {
-        let _ = timeout(limit, changed).await;
-        None
-    };
-    first(async { Some(work.await) }, interrupted).await
 }

@@ -1,18 +1,18 @@
 //! The addresses that mean something only on one node: a local name, and a child of a supervisor.
 
-use std::fmt;
-use std::sync::{Arc, OnceLock, Weak};
+mod child;
 
-use parking_lot::Mutex;
+use std::fmt;
+use std::sync::Arc;
+
 use tokio::sync::Notify;
 
+pub(crate) use self::child::{ChildInstance, ChildReporter};
 use super::address::{AddressSpace, Space};
 use super::error::RefError;
 use super::locator::{Location, Locator, Need};
 use super::reference::{Ref, Referable};
-use super::router::Router;
 use crate::actor::cell::AnyCell;
-use crate::error::CallError;
 use crate::interface::Referent;
 use crate::message::erased::ActorType;
 use crate::node::Node;
@@ -25,8 +25,10 @@ trait Instances: Send + Sync + 'static {
     /// Fails if the address will never have another instance.
     fn current(&self, node: &Node, key: &str) -> Result<Option<AnyPid>, RefError>;
 
+    /// Notified when an address may have another instance.
     fn changes<'a>(&'a self, node: &'a Node) -> &'a Notify;
 
+    /// Whether a supervisor runs an instance, or is going to start one.
     fn is_reserved(&self, node: &Node, key: &str) -> bool;
 
     /// Whether an instance is current even while it runs `init`.
@@ -53,118 +55,6 @@ impl Instances for LocalNames {
 
     fn includes_starting(&self) -> bool {
         true
-    }
-}
-
-/// The instance that a child spec has started last.
-#[derive(Debug, Default)]
-pub(crate) struct ChildInstance {
-    /// The number of its private address space.
-    pub(super) number: u64,
-    router: OnceLock<Weak<Router>>,
-    state: Mutex<ChildState>,
-    changes: Notify,
-    /// Set if the `Ref` has another type than the spec.
-    mismatch: Option<String>,
-}
-
-#[derive(Debug, Default)]
-struct ChildState {
-    pid: Option<AnyPid>,
-    /// Whether no supervisor has the spec any more.
-    is_removed: bool,
-    reservations: usize,
-}
-
-impl Instances for Arc<ChildInstance> {
-    fn current(&self, node: &Node, _: &str) -> Result<Option<AnyPid>, RefError> {
-        if let Some(why) = &self.mismatch {
-            return Err(RefError::Mismatch(why.clone()));
-        }
-        match &*self.state.lock() {
-            ChildState { pid: None, is_removed: true, .. } => Err(CallError::NoProc.into()),
-            // A caller may learn that the child's node is lost before the monitor has fired.
-            ChildState { pid, .. } => Ok(pid.clone().filter(|pid| {
-                pid.is_local()
-                    || node.connected_instance(pid.node()).as_ref() == Some(pid.instance())
-            })),
-        }
-    }
-
-    fn changes<'a>(&'a self, _: &'a Node) -> &'a Notify {
-        &self.changes
-    }
-
-    fn is_reserved(&self, _: &Node, _: &str) -> bool {
-        self.state.lock().reservations > 0
-    }
-
-    fn includes_starting(&self) -> bool {
-        false
-    }
-}
-
-impl ChildInstance {
-    pub(super) fn reserve(&self) {
-        self.state.lock().reservations += 1;
-    }
-
-    pub(super) fn release(&self) {
-        self.state.lock().reservations -= 1;
-    }
-
-    pub(super) fn router(&self) -> Option<Arc<Router>> {
-        self.router.get()?.upgrade()
-    }
-
-    fn change(&self, change: impl FnOnce(&mut ChildState)) {
-        change(&mut self.state.lock());
-        self.changes.notify_waiters();
-    }
-}
-
-/// The part of a child spec that tells its [`Ref`] of each new instance, and by being dropped that there will be no more.
-pub(crate) struct ChildReporter(Arc<ChildInstance>);
-
-impl ChildReporter {
-    pub(crate) fn with_ref<A: Referable>(node: &Node, id: &str, type_name: &str) -> (Self, Ref<A>) {
-        let actor = ActorType::of::<A>();
-        let wanted = (actor.name)();
-        let mismatch = (wanted != type_name)
-            .then(|| format!("the child is a `{type_name}`, not a `{wanted}`"));
-        let instance = Arc::new(ChildInstance {
-            number: node.next_ref(),
-            mismatch,
-            ..ChildInstance::default()
-        });
-        let space = Space::Private(node.instance().clone(), instance.number);
-        let space =
-            node.new_space(actor, space, locator(node, actor, Arc::new(Arc::clone(&instance))));
-
-        let address = space.address(id);
-        if let Ok(router) = address.router(actor) {
-            let _ = instance.router.set(Arc::downgrade(router));
-        }
-        (Self(instance), Ref::from_address(address))
-    }
-
-    pub(crate) fn instance(&self) -> Arc<ChildInstance> {
-        Arc::clone(&self.0)
-    }
-
-    pub(crate) fn note_started(&self, node: &Node, pid: &AnyPid) {
-        self.0.change(|state| state.pid = Some(pid.clone()));
-        let (instance, exit) = (Arc::clone(&self.0), node.monitor(pid));
-        node.run(async move {
-            let down = exit.await;
-            instance.change(|state| drop(state.pid.take_if(|pid| *pid == down.pid)));
-        });
-    }
-}
-
-impl Drop for ChildReporter {
-    fn drop(&mut self) {
-        self.0.change(|state| state.is_removed = true);
     }
 }
 
@@ -201,6 +91,7 @@ struct LocalLocator {
 impl LocalLocator {
     fn find(&self, key: &str) -> Result<Option<Location>, RefError> {
         let Some(pid) = self.instances.current(&self.node, key)? else { return Ok(None) };
+
         let cell = self.node.cell_of(&pid).and_then(AnyCell::into_record);
         if let Some(cell) = cell
             && let Some(actor) = self.actor
@@ -208,6 +99,7 @@ impl LocalLocator {
         {
             return Err(RefError::Mismatch(actor.mismatch(cell.core())));
         }
+
         Ok(Some(Location { pid, has_started: true, version: 0, until: None }))
     }
 }
@@ -232,17 +124,19 @@ impl Locator for LocalLocator {
     fn locate<'a>(&'a self, key: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
         Box::pin(async move {
             loop {
+                // Subscribe first, so that a start during the lookup is not missed.
                 let changed = self.instances.changes(&self.node).notified();
-                match self.find(key)? {
-                    Some(location) => return Ok(location),
-                    None => changed.await,
+                if let Some(location) = self.find(key)? {
+                    return Ok(location);
                 }
+                changed.await;
             }
         })
     }
 
     fn is_current(&self, key: &str, location: &Location) -> bool {
-        self.instances.current(&self.node, key).is_ok_and(|pid| pid.as_ref() == Some(&location.pid))
+        let Ok(Some(pid)) = self.instances.current(&self.node, key) else { return false };
+        pid == location.pid
     }
 
     fn changed<'a>(&'a self, _: &'a str) -> BoxFuture<'a, ()> {

@@ -1,14 +1,15 @@
 //! The interface through which a router finds the current instance of a key or cluster name.
 
+mod changes;
+
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+pub use self::changes::RouteChanges;
 use super::error::RefError;
 use super::relay::{HostRequest, RelayedCall};
 use super::supervised_groups::GroupId;
@@ -78,9 +79,14 @@ pub trait Locator: Send + Sync + fmt::Debug {
         None
     }
 
-    /// Picks the member of a process group for the message with the number `turn`. A full member is a last resort.
-    fn pick(&self, key: &str, turn: usize, vacancy: &dyn Fn(&AnyPid) -> Vacancy) -> Option<AnyPid> {
-        let _ = (key, turn, vacancy);
+    /// Picks the member of a process group for the message with this `number`. A full member is a last resort.
+    fn pick(
+        &self,
+        key: &str,
+        number: usize,
+        vacancy: &dyn Fn(&AnyPid) -> Vacancy,
+    ) -> Option<AnyPid> {
+        let _ = (key, number, vacancy);
         None
     }
 
@@ -154,54 +160,6 @@ pub struct Location {
     pub version: u64,
     /// The end of its lease, if it has one.
     pub until: Option<Instant>,
-}
-
-/// Wakes the tasks that wait for a route to change. Routes share a fixed number of wait lists, so a task may be woken for
-/// another route.
-#[derive(Debug)]
-pub struct RouteChanges(Box<[Notify; WAIT_LISTS]>);
-
-const WAIT_LISTS: usize = 256;
-
-impl Default for RouteChanges {
-    fn default() -> Self {
-        Self(Box::new(std::array::from_fn(|_| Notify::new())))
-    }
-}
-
-impl RouteChanges {
-    /// Wakes the tasks that wait for the route with this number or hash.
-    pub fn notify(&self, route: u64) {
-        self.list(route).notify_waiters();
-    }
-
-    /// Wakes all waiting tasks.
-    pub fn notify_all(&self) {
-        for list in self.0.iter() {
-            list.notify_waiters();
-        }
-    }
-
-    /// Completes at the first notification after this call.
-    pub fn next(&self, route: u64) -> impl Future<Output = ()> + Send + '_ {
-        self.list(route).notified()
-    }
-
-    /// Waits until `look` returns a value. It is called now, and after each notification.
-    pub async fn until<T>(&self, route: u64, mut look: impl FnMut() -> Option<T>) -> T {
-        loop {
-            let changed = pin!(self.next(route));
-            match look() {
-                Some(value) => return value,
-                None => changed.await,
-            }
-        }
-    }
-
-    fn list(&self, route: u64) -> &Notify {
-        let [first, ..] = &*self.0;
-        self.0.get(usize::from(route.to_le_bytes()[0])).unwrap_or(first)
-    }
 }
 
 /// The backoff before a sender retries an actor that has refused it. The pause doubles with each refusal, and ends

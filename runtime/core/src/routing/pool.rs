@@ -24,8 +24,7 @@ use crate::remote::peer::Peer;
 /// What the router of a group keeps instead of one current instance.
 #[derive(Default)]
 pub(super) struct Pool {
-    /// The number of picks so far.
-    turn: AtomicUsize,
+    pick_count: AtomicUsize,
     /// The receipt for the last cast to each node.
     in_flight: Mutex<Vec<Receipt>>,
     /// The members that have returned a cast. A closed mailbox never opens again.
@@ -43,13 +42,13 @@ pub(super) struct Offer {
 impl Pool {
     /// Picks the member for a message. The members in `avoided` count as full.
     fn pick(&self, router: &Router, avoided: &[AnyPid]) -> Option<Instance> {
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let number = self.pick_count.fetch_add(1, Ordering::Relaxed);
         let vacancy = |pid: &AnyPid| match self.vacancy(pid) {
             Vacancy::Room if avoided.contains(pid) => Vacancy::Full,
             found @ (Vacancy::Room | Vacancy::Full | Vacancy::Closed) => found,
         };
         let Router { context, key, .. } = router;
-        let pid = context.locator.pick(key, turn, &vacancy)?;
+        let pid = context.locator.pick(key, number, &vacancy)?;
         Some(Instance::of(&context.node, context.actor, &pid))
     }
 
@@ -63,7 +62,7 @@ impl Pool {
         }
     }
 
-    /// Returns the member that would be picked among those that are wanted, without using up a turn.
+    /// Returns the member that would be picked among those that are wanted, without counting as a pick.
     pub(super) fn peek(
         &self,
         router: &Router,
@@ -71,7 +70,7 @@ impl Pool {
     ) -> Option<AnyPid> {
         let vacancy =
             |pid: &AnyPid| if is_wanted(pid) { self.vacancy(pid) } else { Vacancy::Closed };
-        router.context.locator.pick(&router.key, self.turn.load(Ordering::Relaxed), &vacancy)
+        router.context.locator.pick(&router.key, self.pick_count.load(Ordering::Relaxed), &vacancy)
     }
 
     /// Waits until the group has a member that takes messages.

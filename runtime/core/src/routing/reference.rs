@@ -1,5 +1,7 @@
 //! The typed address of an actor that outlives its instances.
 
+mod target;
+
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -8,28 +10,20 @@ use std::sync::{Arc, Weak};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::address::{Address, Space, bad_address};
+pub(super) use self::target::Identity;
+pub use self::target::Target;
+use self::target::{Diverted, Parts, Place};
+use super::address::Address;
 use super::detour::Detour;
 use super::error::RefError;
-use super::fixed::Lifetime;
 use super::into_ref::IntoRef;
-use super::locator::Namespace;
-use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
-use super::router::Router;
 use crate::actor::{Actor, Remote};
-use crate::call::DecodeReply;
-use crate::call::reply::Reply;
-use crate::call::stream::ItemStream;
 use crate::error::CastError;
-use crate::escaped::Escaped;
-use crate::hosting::effects::{holds_effects, refuse_message};
-use crate::interface::{Referent, expected_type};
-use crate::message::erased::{ActorType, AnyMessage, Typed};
-use crate::message::waiting_cast::{CastTo, Casts};
+use crate::interface::Referent;
+use crate::message::erased::ActorType;
 use crate::node::Node;
-use crate::pid::{AnyPid, Pid};
+use crate::pid::Pid;
 use crate::remote::decoding::decoding_node;
-use crate::remote::reserved_refs;
 
 /// The address of a service, with the actor's methods on it.
 ///
@@ -46,7 +40,7 @@ use crate::remote::reserved_refs;
 /// | one instance | [`Ref::to`]; it queues nothing, and its messages behave like those by pid | yes |
 /// | an actor that stops with its last `Ref` | [`Spawn::stop_on_drop`](crate::Spawn::stop_on_drop) | no |
 ///
-/// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
+/// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`](crate::RefCall).
 /// - A **cast** never waits. It is queued on this node until an instance can take it: see [Queued casts](#queued-casts).
 /// - A cast through `waiting()` waits for room in that queue: see [`WaitingCast`](crate::WaitingCast).
 ///
@@ -129,233 +123,10 @@ pub trait Addressable: Remote {
     type Methods: From<Target> + AsRef<Target> + Send + Sync + 'static;
 }
 
-/// What a [`Ref`] refers to, without its actor type.
-#[derive(Debug, Clone)]
-pub struct Target(Place);
-
-#[derive(Debug, Clone)]
-enum Place {
-    Bound(Address),
-    /// See [`Ref::without_deadline`].
-    WithoutDeadline(Address),
-    /// See [`Ref::with_detour`].
-    Diverted(Arc<Diverted>),
-    /// The `Ref` was decoded outside of a node.
-    Unbound(Arc<(Space, String)>),
-}
-
-#[derive(Debug)]
-struct Diverted {
-    target: Target,
-    detour: Weak<dyn Detour>,
-}
-
-/// The encoding of a [`Ref`].
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename = "Ref")]
-struct Parts<N = Namespace, K = String> {
-    namespace: N,
-    key: K,
-}
-
-impl Target {
-    /// Sends a cast. The macro's methods call this.
-    ///
-    /// # Errors
-    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down. `BadMessage` in a handler of a durable actor.
-    pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
-        if holds_effects() {
-            return Err(refuse_message());
-        }
-        self.check_interface::<A>()?;
-        self.cast_any(&mut Typed::<A>::new(message))
-    }
-
-    /// Refuses the casts of an unnamed interface to a key or a cluster name. They cannot be encoded, so they would be lost if
-    /// the instance ran on another node, or exited before it had handled them.
-    #[inline]
-    fn check_interface<A: Actor>(&self) -> Result<(), CastError> {
-        if const { A::PROXY_FOR.is_some() }
-            && A::wire().is_none()
-            && matches!(self.parts().0, Space::Cluster(_))
-        {
-            return Err(CastError::BadMessage(format!(
-                "`{}` cannot cast to a key or a cluster name: give the trait a name with `#[actor(name = ..)]`",
-                (ActorType::of::<A>().name)()
-            )));
-        }
-        Ok(())
-    }
-
-    /// Returns the namespace and the key or cluster name, under which the target can be stored.
-    ///
-    /// # Errors
-    /// `BadAddress` if the address is invalid, or is neither a key nor a cluster name.
-    pub fn address<A: Actor>(&self) -> Result<(Namespace, String), RefError> {
-        if self.node().is_some() {
-            self.router(ActorType::of::<A>())?;
-        }
-        let (Space::Cluster(namespace), key) = self.parts() else {
-            return Err(RefError::BadAddress(format!("{self} must have a key or a cluster name")));
-        };
-        Ok((namespace.clone(), key.to_owned()))
-    }
-
-    /// Returns the target that has a stored [address](Self::address).
-    #[must_use]
-    pub fn at<A: Remote>(node: &Node, (namespace, key): (Namespace, String)) -> Self {
-        Self::on::<A>(Some(node), Parts { namespace, key })
-    }
-
-    /// Returns the target of one instance.
-    pub(crate) fn of_pid(actor: &'static ActorType, pid: &AnyPid) -> Self {
-        match pid.home().owner() {
-            Some(node) => Self::fixed(&node, actor, pid, Lifetime::Independent),
-            None => Self(Place::Unbound(Arc::new((Space::Pids, format!("{pid:?}"))))),
-        }
-    }
-
-    pub(crate) fn fixed(
-        node: &Node,
-        actor: &'static ActorType,
-        pid: &AnyPid,
-        lifetime: Lifetime,
-    ) -> Self {
-        Self(Place::Bound(node.address_of_pid(actor, pid, lifetime)))
-    }
-
-    /// Returns the encoded form, unless the target works only on its own node.
-    fn portable(&self) -> Option<Parts<Namespace, &str>> {
-        if matches!(&self.0, Place::Bound(address) if address.owns_actor()) {
-            return None;
-        }
-        let (space, key) = self.parts();
-        Some(Parts { namespace: space.namespace()?, key })
-    }
-
-    fn cast_any(&self, message: &mut dyn AnyMessage) -> Result<(), CastError> {
-        self.router(message.actor_type()).map_err(|error| bad_address(&error))?.cast(message)
-    }
-
-    /// Builds a call. The macro's methods call this.
-    pub fn call<A: Actor, R>(
-        &self,
-        decode: DecodeReply<R>,
-        make: impl FnOnce(Reply<R>) -> A::Message,
-    ) -> RefCall<A, R> {
-        RefCall::new(self.clone(), make(Reply::nowhere()), decode)
-    }
-
-    /// Like [`Target::call`], for a `#[call(stream)]` method.
-    pub fn stream<A: Actor, T>(
-        &self,
-        decode: DecodeReply<ItemStream<T>>,
-        make: impl FnOnce(Reply<ItemStream<T>>) -> A::Message,
-    ) -> RefCall<A, ItemStream<T>> {
-        self.call(decode, make).kept_open_by(|stream, open| stream.open_call = Some(open))
-    }
-
-    /// Returns the actor's casts in the form that waits for room. The macro's method `waiting` calls this.
-    #[must_use]
-    pub fn waiting<A: Casts>(&self) -> A::Waiting<'_> {
-        A::waiting(CastTo::of_ref(self))
-    }
-
-    /// Looks up the current instance.
-    ///
-    /// # Errors
-    /// See [`Ref::pid`].
-    pub async fn pid<A: Actor>(&self) -> Result<Pid<A>, RefError> {
-        let router = self.router(ActorType::of::<A>())?;
-        router.check_lookup::<A>(None)?;
-        let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.look_up());
-        found
-            .await
-            .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
-            .and_then(|instance| router.typed_pid(instance))
-    }
-
-    pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
-        self.check_interface::<A>()?;
-        let router = self.router(ActorType::of::<A>()).map_err(|error| bad_address(&error))?;
-        router.cast_wait(&mut Typed::<A>::new(message)).await
-    }
-
-    /// The node from which the target is used, unless it is unbound.
-    #[must_use]
-    pub fn node(&self) -> Option<&Node> {
-        Some(&self.bound()?.context().node)
-    }
-
-    pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
-        match &self.0 {
-            Place::Bound(address) | Place::WithoutDeadline(address) => address.router(actor),
-            Place::Diverted(diverted) => diverted.target.router(actor),
-            Place::Unbound(_) => Err(self.unbound_error()),
-        }
-    }
-
-    #[inline]
-    pub(super) fn bound(&self) -> Option<&Address> {
-        let mut target = self;
-        loop {
-            match &target.0 {
-                Place::Bound(address) | Place::WithoutDeadline(address) => return Some(address),
-                Place::Diverted(diverted) => target = &diverted.target,
-                Place::Unbound(_) => return None,
-            }
-        }
-    }
-
-    #[cold]
-    pub(super) fn unbound_error(&self) -> RefError {
-        RefError::BadAddress(format!(
-            "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
-             With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
-        ))
-    }
-
-    pub(super) const fn has_deadline(&self) -> bool {
-        !matches!(self.0, Place::WithoutDeadline(_) | Place::Diverted(_))
-    }
-
-    pub(super) fn detour(&self) -> Option<Arc<dyn Detour>> {
-        let Place::Diverted(diverted) = &self.0 else { return None };
-        diverted.detour.upgrade()
-    }
-
-    pub(super) fn parts(&self) -> (&Space, &str) {
-        match &self.0 {
-            Place::Bound(address) | Place::WithoutDeadline(address) => {
-                (&address.context().space, address.key())
-            }
-            Place::Diverted(diverted) => diverted.target.parts(),
-            Place::Unbound(parts) => (&parts.0, &parts.1),
-        }
-    }
-
-    fn on<A: Remote>(node: Option<&Node>, Parts { namespace, key }: Parts) -> Self {
-        let space = Space::of(namespace.clone());
-        let bound = node.and_then(|node| {
-            if space == Space::Pids {
-                let pid = key.parse().ok()?;
-                return Some(node.address_of_pid(
-                    ActorType::of::<A>(),
-                    &pid,
-                    Lifetime::Independent,
-                ));
-            }
-            let locator = node.registry()?.locator(node, &namespace, expected_type::<A>())?;
-            Some(node.address_space::<A>(namespace.clone(), || locator).address(&key))
-        });
-        Self(bound.map_or_else(|| Place::Unbound(Arc::new((space, key))), Place::Bound))
-    }
-}
-
 impl<A: Referable> Ref<A> {
     /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary. For a process
     /// group, this picks a member.
-    /// The `Ref` of an interface has this method too, and returns an [`AnyPid`].
+    /// The `Ref` of an interface has this method too, and returns an [`AnyPid`](crate::pid::AnyPid).
     ///
     /// # Errors
     /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
@@ -393,8 +164,11 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     pub fn without_deadline(this: Self) -> Option<Self> {
         let Place::Bound(address) = &this.target().0 else { return Some(this) };
         let Ok(router) = address.router(ActorType::of::<A::Actor>()) else { return Some(this) };
-        let has_host = router.context.locator.has_candidates(&router.key);
-        has_host.then(|| Self::of(Target(Place::WithoutDeadline(address.clone()))))
+        if !router.context.locator.has_candidates(&router.key) {
+            return None;
+        }
+
+        Some(Self::of(Target(Place::WithoutDeadline(address.clone()))))
     }
 
     /// Returns a `Ref` to a durable actor whose calls take a detour for as long as that exists. They have no deadline.
@@ -462,7 +236,7 @@ impl<A: ?Sized + Referent<Actor: Referable>> Clone for Ref<A> {
 
 impl<A: ?Sized + Referent<Actor: Referable>> PartialEq for Ref<A> {
     fn eq(&self, other: &Self) -> bool {
-        self.target().parts() == other.target().parts()
+        self.target().identity() == other.target().identity()
     }
 }
 
@@ -470,7 +244,7 @@ impl<A: ?Sized + Referent<Actor: Referable>> Eq for Ref<A> {}
 
 impl<A: ?Sized + Referent<Actor: Referable>> Ord for Ref<A> {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.target().parts().cmp(&other.target().parts())
+        self.target().identity().cmp(&other.target().identity())
     }
 }
 
@@ -482,7 +256,7 @@ impl<A: ?Sized + Referent<Actor: Referable>> PartialOrd for Ref<A> {
 
 impl<A: ?Sized + Referent<Actor: Referable>> Hash for Ref<A> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.target().parts().hash(state);
+        self.target().identity().hash(state);
     }
 }
 
@@ -492,34 +266,10 @@ impl<A: ?Sized + Referent<Actor: Addressable>> Serialize for Ref<A> {
     }
 }
 
-impl Serialize for Target {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Some(parts) = self.portable() else {
-            return Err(serde::ser::Error::custom(format_args!(
-                "the `Ref` to {self} works only on its own node: send a pid, or give the actor a cluster name"
-            )));
-        };
-        if matches!(self.parts().0, Space::Pids | Space::Groups(_)) {
-            reserved_refs::note_encoded();
-        }
-        parts.serialize(serializer)
-    }
-}
-
 impl<'de, A: ?Sized + Referent<Actor: Addressable>> Deserialize<'de> for Ref<A> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let parts = Parts::deserialize(deserializer)?;
         Ok(Self::of(Target::on::<A::Actor>(decoding_node().as_ref(), parts)))
-    }
-}
-
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (space, key) = self.parts();
-        if let Some(kind) = space.kind() {
-            write!(f, "{}/", Escaped(kind))?;
-        }
-        write!(f, "{}", Escaped(key))
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::address::{Routing, Space};
 use super::local::ChildInstance;
 use super::locator::{Locator, Namespace};
-use super::reference::Target;
+use super::reference::{Identity, Target};
 use super::remote_names::{NameChange, RemoteReservation, ReservedNames, announce_removal};
 use super::router::Router;
 use super::supervised_groups::GroupId;
@@ -46,7 +46,7 @@ pub(crate) struct AddressId {
 
 impl AddressId {
     pub(crate) fn of(target: &Target) -> Self {
-        let (space, key) = target.parts();
+        let Identity { space, key } = target.identity();
         let name = if matches!(space, Space::Private(..)) { "" } else { key };
         Self { space: space.clone(), name: name.to_owned() }
     }

@@ -85,7 +85,7 @@ impl Receipt {
         if self.is_confirmed() {
             return;
         }
-        let _turn = flushes.one_at_a_time.lock().await;
+        let _flushing = flushes.one_at_a_time.lock().await;
         if self.is_confirmed() {
             return;
         }

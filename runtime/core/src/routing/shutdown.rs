@@ -46,7 +46,8 @@ impl Node {
             let sent: Vec<_> = waiting.extract_if(.., |router| is_empty(router)).collect();
             let have_all_answered = self.flush_peers().await;
             // A cast that was returned is queued again.
-            waiting.extend(sent.into_iter().filter(|it| !have_all_answered || !is_empty(it)));
+            waiting
+                .extend(sent.into_iter().filter(|router| !have_all_answered || !is_empty(router)));
         }
     }
 
@@ -166,6 +167,6 @@ impl Node {
 
     pub(super) fn routing_peers(&self) -> Vec<Arc<Peer>> {
         let nodes = self.nodes().into_iter().chain(self.hidden_nodes());
-        nodes.filter_map(|it| self.connected_peer(&it)).collect()
+        nodes.filter_map(|node| self.connected_peer(&node)).collect()
     }
 }

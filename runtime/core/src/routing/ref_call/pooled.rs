@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::{AnyCall, attempt};
+use super::attempt::attempt;
+use super::erased::AnyCall;
 use crate::diagnostics::awaiting::{Awaited, Waiting};
 use crate::remote::sender::current_actor;
 use crate::routing::error::RefError;
@@ -23,20 +24,29 @@ pub(super) async fn send(
     let node = &router.context.node;
     let now = Instant::now();
     let until = now + timeout;
-    let found_by = now + node.start_wait_max().map_or(timeout, |max| max.min(timeout));
-    let unavailable = || RefError::Unavailable(router.context.address_of(&router.key));
+    let found_by = match node.start_wait_max() {
+        Some(start_wait_max) => now + start_wait_max.min(timeout),
+        None => until,
+    };
     let method = call.message().called();
-    let wait_in_router = || (router.callee(), Awaited::Call { method, position: None });
 
     // A member that calls its own group could not answer itself.
-    let mut avoided = Vec::from_iter(current_actor().map(|serial| node.own_pid(serial)));
+    let mut avoided = Vec::new();
+    if let Some(serial) = current_actor() {
+        avoided.push(node.own_pid(serial));
+    }
+
     let mut retry = Retry::default();
     loop {
         let finding = timeout_at(found_by, async {
             router.wait_behind_casts().await;
             pool.next_member(router, &avoided).await
         });
-        let member = Waiting::during(finding, wait_in_router).await.map_err(|_| unavailable())?;
+        let found = Waiting::during(finding, || {
+            (router.callee(), Awaited::Call { method, position: None })
+        })
+        .await;
+        let Ok(member) = found else { return Err(router.unavailable()) };
         member.check_type(call.message()).map_err(RefError::Mismatch)?;
 
         let open = OpenCall::begin(node, member.pid());
@@ -47,6 +57,7 @@ pub(super) async fn send(
         }
         drop(open);
 
+        // An avoided member is picked only as a last resort, so another attempt must wait.
         if avoided.contains(member.pid()) {
             let changed = router.context.locator.changed(&router.key);
             let _ = timeout_at(found_by, retry.wait(changed)).await;
@@ -54,7 +65,7 @@ pub(super) async fn send(
             avoided.push(member.pid().clone());
         }
         if Instant::now() >= found_by {
-            return Err(unavailable());
+            return Err(router.unavailable());
         }
     }
 }

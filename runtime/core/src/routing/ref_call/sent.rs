@@ -84,10 +84,15 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             } else {
                 (&mut task.0).await
             };
-            joined.unwrap_or_else(|_| Err(CallError::Down(ExitReason::Shutdown).into()))
+
+            match joined {
+                Ok(answer) => answer,
+                Err(_) => Err(CallError::Down(ExitReason::Shutdown).into()),
+            }
         })))
     }
 
+    /// Polls the call once on the caller's task, which fixes its position among the caller's messages.
     fn begin(self, is_given_up: Arc<AtomicBool>) -> Begun<R> {
         if holds_effects() {
             return Begun::Ended(Err(CallError::from(refuse_message()).into()));
@@ -126,6 +131,7 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for RefCall<A, R> {
             Begun::Running { router, rest } => (router, rest),
             Begun::Ended(answer) => return reply.answer(answer.map_err(forwarded_error)),
         };
+
         router.context.node.run(async move {
             let cancelled = async {
                 reply.cancelled().await;
@@ -135,6 +141,7 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for RefCall<A, R> {
                 return reply.answer(answer.map_err(forwarded_error));
             }
 
+            // The call is polled on, so that it can pass the cancellation to its handler.
             reply.fail(CallError::Timeout);
             is_given_up.store(true, Ordering::Relaxed);
             let _ = rest.await;
@@ -142,6 +149,7 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for RefCall<A, R> {
     }
 }
 
+/// Converts an error for the original caller, who may have called a pid.
 fn forwarded_error(error: RefError) -> Failed {
     Failed::by_handler(match error {
         RefError::Call(error) => error,

@@ -1,0 +1,120 @@
+//! Sends a call to one instance, and finds out whether that instance has begun to handle it.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+use super::erased::AnyCall;
+use crate::call::no_deadline::NO_DEADLINE;
+use crate::call::reply::ReturnSlot;
+use crate::error::CallError;
+use crate::pid::AnyPid;
+use crate::remote::backpressure::ReceiverKey;
+use crate::routing::caller::Hold;
+use crate::routing::error::RefError;
+use crate::routing::locator::Retry;
+use crate::routing::router::Instance;
+
+/// Sends a call to one instance. Returns `None` if that has not begun the call, which may go to the next one.
+pub(super) async fn attempt(
+    to: &Instance,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+    hold: Option<Hold>,
+) -> Option<Result<(), CallError>> {
+    let slot = match to {
+        Instance::Local(cell) => {
+            let slot = ReturnSlot::new(to.pid().serial());
+            call.send_local(Arc::clone(cell), slot.clone(), timeout);
+            Some(slot)
+        }
+        // The session could close before the answer, and the caller would not know that nobody has handled the call.
+        Instance::Remote(pid) if pid.home().has_said_farewell() => return None,
+        Instance::Remote(pid) => {
+            let mut sent = call.send_remote(pid, timeout);
+            if sent == Err(CallError::Overloaded) && call.outlasts_overload() {
+                sent = Box::pin(send_when_resumed(pid, call, timeout)).await;
+            }
+            match sent {
+                Ok(()) => None,
+                Err(CallError::NoProc | CallError::NoConnection(_)) => return None,
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    };
+
+    // The call has left, so the messages that are queued behind it may follow.
+    drop(hold);
+
+    let answer = poll_fn(|task| call.poll(task)).await;
+    // The end of a session refuses the calls that still wait for it.
+    if answer == Err(CallError::Overloaded)
+        && let Instance::Remote(pid) = to
+        && pid.home().is_closed_or_closing()
+    {
+        return None;
+    }
+    if answer != Err(CallError::NoProc) {
+        return Some(answer);
+    }
+
+    // A remote call still has its message. A local one can be repeated only if the actor has given the message back.
+    let slot = slot?;
+    let Some(mut message) = slot.take() else { return Some(answer) };
+    let Instance::Local(cell) = to else { unreachable!("only a local call has a slot") };
+    let adapter = cell.actor_type().adapter_for(call.message().actor_type());
+    call.put_back(&mut *message, adapter);
+    None
+}
+
+/// Sends a call once the actor's node accepts messages for it again. If this fails, nothing was sent.
+async fn send_when_resumed(
+    to: &AnyPid,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), CallError> {
+    let until = Instant::now() + timeout;
+    let method = call.message().identify(to.home())?.key;
+
+    let mut retry = Retry::default();
+    loop {
+        let room = to.home().pauses.ready(ReceiverKey::of_actor(to.serial()), method);
+        timeout_at(until, room).await.map_err(|_| CallError::Overloaded)?;
+
+        let left = until.saturating_duration_since(Instant::now());
+        let limit = if timeout == NO_DEADLINE { NO_DEADLINE } else { left };
+        match call.send_remote(to, limit) {
+            // The actor is paused again, or the queue to its node is at its limit.
+            Err(CallError::Overloaded) if !left.is_zero() => {
+                retry.wait(std::future::pending()).await;
+            }
+            sent => return sent,
+        }
+    }
+}
+
+/// Sends a call to an instance that has no successor.
+pub(super) async fn send_once(
+    to: &Instance,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), RefError> {
+    to.check_type(call.message()).map_err(RefError::Mismatch)?;
+
+    match to {
+        Instance::Local(cell) => {
+            call.send_local(Arc::clone(cell), ReturnSlot::new(to.pid().serial()), timeout);
+        }
+        Instance::Remote(pid) => {
+            if let Err(error) = call.send_remote(pid, timeout) {
+                // Spend budget, or a retry loop would never yield.
+                tokio::task::coop::consume_budget().await;
+                return Err(error.into());
+            }
+        }
+    }
+
+    Ok(poll_fn(|task| call.poll(task)).await?)
+}

@@ -1,0 +1,110 @@
+//! The instance to which a router sends, and what the router knows about its start.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
+
+use super::Router;
+use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::message::erased::{ActorType, AnyMessage};
+use crate::node::Node;
+use crate::pid::{AnyPid, Pid};
+use crate::routing::address::Context;
+use crate::routing::locator::{Location, Need};
+
+/// The instance to which a router sends.
+pub(in crate::routing) struct Binding {
+    pub(in crate::routing) instance: Instance,
+    pub(in crate::routing) location: Location,
+    /// Set until the instance is known to have started.
+    is_unconfirmed: AtomicBool,
+}
+
+/// A [`Pid`] of the router's actor type, or of any type if the router is shared.
+#[derive(Clone)]
+pub(in crate::routing) enum Instance {
+    Local(Arc<dyn ActorRecord>),
+    /// It may also be a local actor that has exited, or has another type.
+    Remote(AnyPid),
+}
+
+impl Instance {
+    pub(in crate::routing) fn of(node: &Node, actor: &ActorType, pid: &AnyPid) -> Self {
+        if let Some(cell) = node.cell_of(pid).and_then(AnyCell::into_record)
+            && cell.actor_type().accepts(actor)
+        {
+            return Self::Local(cell);
+        }
+        Self::Remote(node.bind(pid))
+    }
+
+    fn of_any_type(node: &Node, pid: &AnyPid) -> Self {
+        match node.cell_of(pid).and_then(AnyCell::into_record) {
+            Some(cell) => Self::Local(cell),
+            None => Self::Remote(node.bind(pid)),
+        }
+    }
+
+    /// Fails if this is a running local actor of another type.
+    pub(in crate::routing) fn check_type(&self, message: &dyn AnyMessage) -> Result<(), String> {
+        if let Self::Remote(pid) = self
+            && let Some(cell) = pid.home().local_cell(pid.serial())
+        {
+            return Err(message.actor_type().mismatch(cell.core()));
+        }
+        Ok(())
+    }
+
+    pub(in crate::routing) fn pid(&self) -> &AnyPid {
+        match self {
+            Self::Local(cell) => cell.core().pid(),
+            Self::Remote(pid) => pid,
+        }
+    }
+
+    /// Whether this is the local actor whose task has this waker.
+    pub(super) fn is_woken_by(&self, waker: &Waker) -> bool {
+        let Self::Local(cell) = self else { return false };
+        cell.activity().is_some_and(|activity| activity.is_woken_by(waker))
+    }
+
+    pub(in crate::routing) fn typed<A: Actor>(self) -> Pid<A> {
+        if let Self::Local(cell) = &self
+            && let Some(cell) = ActorCell::downcast(Arc::clone(cell) as _)
+        {
+            return Pid::local(cell);
+        }
+        Pid::typed(self.pid().clone())
+    }
+}
+
+impl Binding {
+    /// Whether casts must still wait for the instance's `init`.
+    pub(in crate::routing) fn is_starting(&self) -> bool {
+        self.is_unconfirmed.load(Ordering::Acquire) && self.instance.may_be_starting()
+    }
+
+    pub(in crate::routing) fn note_started(&self) {
+        self.is_unconfirmed.store(false, Ordering::Release);
+    }
+
+    pub(in crate::routing) fn meets(&self, need: Need) -> bool {
+        need == Need::Mailbox || self.location.has_started
+    }
+}
+
+impl Router {
+    /// Prepares an instance that the locator has found for sending.
+    pub(in crate::routing) fn bind(&self, location: Location) -> Arc<Binding> {
+        let Context { node, actor, shared_by, locator, .. } = &*self.context;
+        let instance = if shared_by.is_some() {
+            Instance::of_any_type(node, &location.pid)
+        } else {
+            Instance::of(node, actor, &location.pid)
+        };
+
+        let is_unconfirmed = instance.may_be_starting() && locator.needs_start_check(&self.key);
+        Arc::new(Binding { instance, location, is_unconfirmed: is_unconfirmed.into() })
+    }
+}

@@ -1,0 +1,250 @@
+//! Finds the instance for a call, a link or a monitor.
+//!
+//! A caller gets its instance only after the casts that were queued before it have left, so it cannot overtake them.
+
+use std::future::{pending, poll_fn};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use parking_lot::MutexGuard;
+use tokio::sync::oneshot;
+
+use super::instance::{Binding, Instance};
+use super::{ActiveRoute, Mode, Router};
+use crate::diagnostics::awaiting::Callee;
+use crate::message::erased::AnyMessage;
+use crate::pid::AnyPid;
+use crate::remote::sender::current_actor;
+use crate::routing::caller::Caller;
+use crate::routing::error::RefError;
+use crate::routing::first::first;
+use crate::routing::locator::{Need, Retry};
+use crate::routing::relay::{HostRequest, RelayedCall};
+use crate::routing::returns::Receipt;
+
+/// What a caller does to get a pid.
+enum Access {
+    /// Nothing is queued, so the caller uses the current instance.
+    Bound(Arc<Binding>),
+    /// No instance is known and no cast is in flight, so the caller asks the locator itself.
+    Locate,
+    /// The caller waits behind the casts until the driver admits it.
+    Wait(oneshot::Receiver<Result<Arc<Binding>, RefError>>),
+}
+
+/// Why a sender asks for a pid.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Call,
+    /// It wants a link or a monitor, and sends no message.
+    Lookup,
+}
+
+impl Router {
+    /// Locks the route, and forgets an instance that is out of date.
+    pub(in crate::routing) fn lock_current(&self) -> MutexGuard<'_, ActiveRoute> {
+        let mut route = self.route.lock();
+        let locator = &self.context.locator;
+        if let Some(bound) = route.target()
+            && !locator.is_current(&self.key, &bound.location)
+        {
+            route.unbind();
+        }
+
+        // While the old instance may still return casts, a message to a new one could overtake them.
+        if route.target().is_none()
+            && route.is_settled(Receipt::is_confirmed)
+            && let Some(location) = locator.locate_now(&self.key)
+        {
+            route.offer(self.bind(location));
+        }
+        route
+    }
+
+    /// The pid to which a caller may send at once, if there is one.
+    pub(in crate::routing) fn pid_now(&self, need: Need) -> Option<Instance> {
+        self.note_message();
+        let bound = self.lock_current().direct().cloned()?;
+        if !bound.meets(need) {
+            return None;
+        }
+
+        if !bound.location.has_started {
+            self.note_wait();
+        }
+        Some(bound.instance.clone())
+    }
+
+    /// Prepares the first call for a relay through the host. Later calls ask for the pid, since the key is evidently in use.
+    pub(in crate::routing) fn relay(&self, message: &dyn AnyMessage) -> Option<HostRequest> {
+        let is_first_call = !self.has_relayed.swap(true, Ordering::Relaxed);
+        if !is_first_call || !self.is_settled() {
+            return None;
+        }
+
+        self.note_wait();
+        self.context.locator.relay(&self.key, &|| RelayedCall::of(&self.context.node, message))
+    }
+
+    /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an
+    /// instance whose `init` waits for another must not count towards that limit, or the two could deadlock.
+    pub(in crate::routing) fn note_wait(&self) {
+        if let Some(serial) = current_actor()
+            && let Some(caller) = self.context.node.cell(serial)
+            && let Some(handoff) = caller.core().handoff()
+        {
+            handoff.note_wait();
+        }
+    }
+
+    /// Waits for a pid to which a caller may send without overtaking its own casts.
+    pub(in crate::routing) async fn pid(
+        self: &Arc<Self>,
+        need: Need,
+    ) -> Result<Instance, RefError> {
+        self.note_wait();
+        loop {
+            let bound = match self.access() {
+                Access::Bound(bound) => bound,
+                Access::Locate => return self.locate(need).await,
+                Access::Wait(admitted) => {
+                    let early = async { Ok(Ok(self.admit_during_init(Purpose::Call).await)) };
+                    // Boxed, so that the future of a first call stays small.
+                    let Ok(bound) = Box::pin(first(admitted, early)).await else { continue };
+                    bound?
+                }
+            };
+            if bound.meets(need) {
+                return Ok(bound.instance.clone());
+            }
+
+            // The caller needs a started instance. If the locator finds another one, the caller must queue again.
+            let started = self.bind(self.context.locator.locate(&self.key, need).await?);
+            if started.location.pid == bound.location.pid {
+                self.refresh_binding(started);
+                return Ok(bound.instance.clone());
+            }
+            self.unbind(bound.instance.pid());
+        }
+    }
+
+    /// Replaces the binding with a newer one, unless the router has changed instances meanwhile.
+    fn refresh_binding(&self, newer: Arc<Binding>) {
+        let mut route = self.route.lock();
+        if let Some(bound) = route.target_mut()
+            && bound.location.pid == newer.location.pid
+        {
+            *bound = newer;
+        }
+    }
+
+    /// Completes if an actor must not wait behind casts that wait for `init`, because that could deadlock. That is so if it
+    /// only asks for the pid, or if it is the starting instance, whose call to itself then fails at once.
+    async fn admit_during_init(self: &Arc<Self>, purpose: Purpose) -> Arc<Binding> {
+        if current_actor().is_none() {
+            return pending().await;
+        }
+
+        loop {
+            let next_start = self.casting().starting.notified();
+            let admitted = poll_fn(|task| {
+                let Some(bound) = self.starting() else { return Poll::Pending };
+                if purpose == Purpose::Lookup || bound.instance.is_woken_by(task.waker()) {
+                    Poll::Ready(Some(bound))
+                } else {
+                    Poll::Pending
+                }
+            });
+            let changed = async {
+                next_start.await;
+                None
+            };
+            if let Some(bound) = first(admitted, changed).await {
+                return bound;
+            }
+        }
+    }
+
+    /// Waits for a pid for a link or a monitor.
+    pub(in crate::routing) async fn look_up(self: &Arc<Self>) -> Result<Instance, RefError> {
+        match &self.mode {
+            Mode::Fixed(fixed) => Ok(fixed.instance.clone()),
+            Mode::Pool(pool) => Ok(pool.next_member(self, &[]).await),
+            Mode::Successive => {
+                let early =
+                    async { Ok(self.admit_during_init(Purpose::Lookup).await.instance.clone()) };
+                first(self.pid(Need::Started), early).await
+            }
+        }
+    }
+
+    /// The current instance, if casts wait for its `init`.
+    pub(super) fn starting(&self) -> Option<Arc<Binding>> {
+        let route = self.route.lock();
+        let bound = route.target()?;
+        if bound.is_starting() { Some(Arc::clone(bound)) } else { None }
+    }
+
+    /// What a sender that waits in this router is waiting for.
+    pub(in crate::routing) fn callee(&self) -> Callee {
+        match self.target() {
+            Some(Instance::Local(cell)) => Callee::Local(cell),
+            Some(Instance::Remote(pid)) => Callee::Remote(pid),
+            None => Callee::Key(self.context.address_of(&self.key)),
+        }
+    }
+
+    /// The pid of the current instance if it is known, regardless of queued casts.
+    pub(in crate::routing) fn target(&self) -> Option<Instance> {
+        if let Mode::Fixed(fixed) = &self.mode {
+            return Some(fixed.instance.clone());
+        }
+        self.lock_current().target().map(|bound| bound.instance.clone())
+    }
+
+    /// Like [`Router::target`], but locates the instance if necessary.
+    pub(in crate::routing) async fn any_pid(&self) -> Result<Instance, RefError> {
+        match self.target() {
+            Some(instance) => Ok(instance),
+            None => self.locate(Need::Mailbox).await,
+        }
+    }
+
+    /// Called when an instance has answered a call with `NoProc`. Waits until another attempt may succeed.
+    pub(in crate::routing) async fn on_refused(&self, by: &AnyPid, retry: &mut Retry) {
+        self.unbind(by);
+        if retry.is_repeated(by) {
+            retry.wait(self.context.locator.changed(&self.key)).await;
+        }
+    }
+
+    /// Forgets the current instance if it is this one.
+    pub(super) fn unbind(&self, pid: &AnyPid) {
+        let mut route = self.route.lock();
+        if route.target().is_some_and(|bound| bound.instance.pid() == pid) {
+            route.unbind();
+        }
+    }
+
+    fn access(self: &Arc<Self>) -> Access {
+        let mut route = self.lock_current();
+        if let Some(bound) = route.direct() {
+            return Access::Bound(Arc::clone(bound));
+        }
+        if route.is_settled(Receipt::is_confirmed) {
+            return Access::Locate;
+        }
+
+        let (caller, admitted) = oneshot::channel();
+        route.wait(Caller::Awaited(caller), Caller::is_closed);
+        self.drive(route);
+        Access::Wait(admitted)
+    }
+
+    async fn locate(&self, need: Need) -> Result<Instance, RefError> {
+        let bound = self.bind(self.context.locator.locate(&self.key, need).await?);
+        self.route.lock().offer(Arc::clone(&bound));
+        Ok(bound.instance.clone())
+    }
+}

@@ -1,0 +1,145 @@
+//! Puts casts into a router's queue: new ones, and those that another node has returned. `driver` takes them out.
+
+use std::sync::Arc;
+
+use super::cast::Unsent;
+use super::{Casting, Router};
+use crate::codec::{Check, Encoding, MethodKey};
+use crate::diagnostics::trace::CapturedTrace;
+use crate::error::CastError;
+use crate::message::erased::AnyMessage;
+use crate::panics::discard;
+use crate::pid::AnyPid;
+use crate::remote::carrier::LaneKey;
+use crate::remote::delivery::{Cast, decode_cast};
+use crate::remote::peer::Peer;
+use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
+use crate::routing::address::{Context, Space};
+use crate::routing::budget::Room;
+use crate::routing::dead_letters::DeadLetterReason;
+use crate::routing::returns::ReturnAddress;
+use crate::routing::wait_clock::Stamp;
+
+/// A cast that waits for an instance.
+pub(in crate::routing) struct Queued {
+    pub(in crate::routing) message: Box<dyn AnyMessage>,
+    pub(in crate::routing) metadata: CastMetadata,
+}
+
+/// The data that a queued cast keeps in addition to its message.
+pub(in crate::routing) struct CastMetadata {
+    pub(in crate::routing) lane: LaneKey,
+    pub(in crate::routing) trace: CapturedTrace,
+    pub(in crate::routing) accepted_at: Stamp,
+    _room: Room,
+}
+
+impl Router {
+    /// Accepts a cast into the queue, and starts the driver.
+    pub(super) fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        self.check_cast(message, None)?;
+        if !self.casting().share.has_room() {
+            return Err(Unsent::QueueFull);
+        }
+        if self.context.locator.is_gone(&self.key) {
+            return Err(Unsent::Closed);
+        }
+
+        let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
+        let metadata = self.metadata(LaneKey::of_sender().to(self.context.actor), bytes);
+
+        let mut route = self.route.lock();
+        // Check under the lock, so that a shutdown finds every cast that was accepted.
+        if self.context.is_closed() {
+            return Err(Unsent::Closed);
+        }
+        route.enqueue(Queued { message: message.boxed(), metadata });
+        self.drive(route);
+        Ok(())
+    }
+
+    fn metadata(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> CastMetadata {
+        let Casting { share, clock, .. } = self.casting();
+        let accepted_at = clock.lock().now();
+        CastMetadata {
+            lane,
+            trace: CapturedTrace::current(),
+            accepted_at,
+            _room: share.take(bytes),
+        }
+    }
+
+    /// Turns casts into dead letters. The route must be unlocked, because dropping a message runs application code.
+    pub(in crate::routing) fn drop_casts(&self, casts: Vec<Queued>, reason: &DeadLetterReason) {
+        for Queued { message, .. } in casts {
+            self.context.report_dead_letter(&self.key, message.method_name(), reason);
+            discard(message);
+        }
+    }
+
+    /// Queues a cast again that a closed mailbox on another node has refused.
+    pub(in crate::routing) fn on_returned(
+        self: Arc<Self>,
+        by: &Arc<Peer>,
+        back: ReturnAddress,
+        key: MethodKey,
+        payload: &[u8],
+    ) {
+        let node = &self.context.node;
+        let cast = Cast { key, check: Check::default(), payload };
+        let declaring = self.context.shared_by.as_ref().and_then(|types| types.declaring(cast));
+        let actor = declaring.unwrap_or(self.context.actor);
+        let message = match decode_cast(actor, node, node.own_peer(), cast) {
+            Ok(message) => message,
+            Err(error) => {
+                let reason = DeadLetterReason::BadMessage(error.to_string());
+                return self.context.report_dead_letter(&self.key, "", &reason);
+            }
+        };
+
+        // The cast keeps its age, so that returning it does not postpone its expiry.
+        let mut metadata = self.metadata(LaneKey(back.lane), payload.len());
+        metadata.accepted_at = metadata.accepted_at.min(back.accepted_at);
+        self.requeue(Queued { message, metadata }, by, back);
+    }
+
+    fn requeue(self: &Arc<Self>, cast: Queued, by: &Arc<Peer>, back: ReturnAddress) {
+        let mut route = self.route.lock();
+        let was_sent = match self.pool() {
+            Some(pool) => pool.has_sent_to(by),
+            None => route.in_flight().is_some_and(|receipt| Arc::ptr_eq(&receipt.peer, by)),
+        };
+        if !was_sent {
+            drop(route);
+            let why = "a node returned a cast that was not sent to it";
+            return self.drop_casts(vec![cast], &DeadLetterReason::BadMessage(why.to_owned()));
+        }
+        if self.context.is_closed() {
+            drop(route);
+            return self.drop_casts(vec![cast], &DeadLetterReason::Shutdown);
+        }
+
+        if let Some(pool) = self.pool() {
+            let member = AnyPid::new(Arc::clone(by), back.lane);
+            pool.note_returned(self, member);
+            route.put_back(cast);
+        } else {
+            route.on_returned(cast);
+        }
+        self.drive(route);
+    }
+}
+
+/// The size of a cast on the wire, or 0 if its address or its method is local.
+fn encoded_len(context: &Context, message: &dyn AnyMessage) -> Result<usize, CastError> {
+    let may_be_remote = matches!(context.space, Space::Cluster(_) | Space::Groups(_));
+    if !may_be_remote || message.identify(context.node.own_peer()).is_err() {
+        return Ok(0);
+    }
+
+    let bytes = message.encode_alone(Encoding::Declared)?.len();
+    if bytes > KEPT_ENVELOPE_BYTES_MAX {
+        return Err(CastError::TooLarge { bytes, bytes_max: KEPT_ENVELOPE_BYTES_MAX });
+    }
+    Ok(bytes)
+}
