@@ -14,13 +14,13 @@ use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
 use crate::actor::events::{Event, Info};
-use crate::drain::RECHECK_INTERVAL;
 use crate::hosting::effects::{Scheduled, note_scheduled};
 use crate::hosting::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::ordered::SmallMap;
 use crate::panics::discard;
+use crate::proto::retry::RECHECK_INTERVAL;
 
 /// The shortest period of a periodic timer. A shorter period is rounded up to this value.
 pub const INTERVAL_MIN: Duration = Duration::from_millis(1);

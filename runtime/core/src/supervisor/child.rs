@@ -20,6 +20,7 @@ use crate::node::Node;
 use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
+use crate::proto::timeouts::SHUTDOWN_DEFAULT;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::local::{ChildInstance, ChildReporter};
@@ -27,9 +28,6 @@ use crate::routing::reference::{Ref, Referable};
 use crate::spawn::encoded::EncodedArgs;
 use crate::spawn::names::{ClusterName, SpawnNames};
 use crate::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
-
-/// How long a child may take to stop by default. Source: OTP.
-const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
 /// The parameters of one start of a child.
 #[derive(Debug)]
