@@ -209,6 +209,7 @@ impl SessionIngress {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of envelope")]
     pub(super) fn on_header(
         &self,
         header: Header,

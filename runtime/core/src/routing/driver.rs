@@ -20,7 +20,6 @@ use super::router::{ActiveRoute, Binding, Instance, Queued, Router, Unsent};
 use crate::diagnostics::problems::Problem;
 use crate::escaped::Escaped;
 use crate::node::shutdown::request_streams::NODE_TASK;
-use crate::proto::retry::START_PAUSE;
 use crate::proto::routing::Step;
 use crate::remote::backpressure::ReceiverKey;
 

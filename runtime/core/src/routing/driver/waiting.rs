@@ -8,16 +8,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Driver;
+use crate::proto::retry::START_PAUSE;
 use crate::routing::dead_letters::DeadLetterReason;
 use crate::routing::error::RefError;
 use crate::routing::first::first;
 use crate::routing::locator::{CAST_WAIT_MAX, Need};
 use crate::routing::pool::Pool;
 use crate::routing::router::{Binding, Casting, Router};
-
-/// How long to pause after a host has refused to start an instance. It equals the time for which a host keeps refusing
-/// after a failed start.
-const START_PAUSE: Duration = Duration::from_secs(1);
 
 impl Driver {
     /// Waits for an instance, or until there is a reason to look at the queue again.
