@@ -8,17 +8,19 @@ use tokio::sync::oneshot;
 use super::error::RefError;
 use super::locator::Need;
 use super::router::{Binding, Instance, Router};
+use super::sent_calls::SentCall;
+use crate::error::CallError;
 
 /// If this is dropped, the caller tries again.
 pub(super) enum Caller {
     /// Its sender sends nothing else meanwhile, so the queue moves on as soon as it is admitted.
     Awaited(oneshot::Sender<Result<Arc<Binding>, RefError>>),
     /// Later messages of its sender may be behind it, so the queue stands still until the call has left.
-    Sent(oneshot::Sender<Result<Turn, RefError>>),
+    Sent(oneshot::Sender<Result<Admission, RefError>>),
 }
 
 /// The permission to send a call to an instance.
-pub(super) struct Turn {
+pub(super) struct Admission {
     pub(super) instance: Instance,
     pub(super) hold: Option<Hold>,
 }
@@ -26,8 +28,8 @@ pub(super) struct Turn {
 /// Makes the driver wait until it is dropped.
 pub(super) type Hold = oneshot::Sender<Infallible>;
 
-impl Turn {
-    /// A turn for which nobody waits.
+impl Admission {
+    /// An admission for which nobody waits.
     pub(super) const fn at_once(instance: Instance) -> Self {
         Self { instance, hold: None }
     }
@@ -51,13 +53,26 @@ impl Caller {
 
 impl Router {
     /// Waits until a call may be sent in order with both earlier and later messages. The first poll takes its place.
-    pub(super) async fn turn(self: &Arc<Self>, need: Need) -> Result<Turn, RefError> {
+    ///
+    /// `refused` is the call itself if an instance has refused it.
+    pub(super) async fn admit_sent_call(
+        self: &Arc<Self>,
+        need: Need,
+        refused: Option<&SentCall>,
+    ) -> Result<Admission, RefError> {
         self.note_wait();
         let admitted = {
             let mut route = self.lock_current();
-            let ready = route.direct().filter(|bound| bound.meets(need) && !bound.is_starting());
-            if let Some(bound) = ready {
-                return Ok(Turn::at_once(bound.instance.clone()));
+            if let Some(call) = refused {
+                // The sender runs meanwhile. Its next message is either noted by now, or finds this call in the queue.
+                if !call.is_latest() {
+                    return Err(CallError::NoProc.into());
+                }
+            } else if let Some(bound) = route.direct()
+                && bound.meets(need)
+                && !bound.is_starting()
+            {
+                return Ok(Admission::at_once(bound.instance.clone()));
             }
 
             let (caller, admitted) = oneshot::channel();
@@ -69,12 +84,13 @@ impl Router {
         };
 
         // The driver drops its callers only when the node has shut down.
-        let unavailable = |_| RefError::Unavailable(self.context.address_of(&self.key));
-        let turn = admitted.await.map_err(unavailable)??;
+        let Ok(answer) = admitted.await else { return Err(self.unavailable()) };
+        let admission = answer?;
+
         if need == Need::Started {
             self.context.locator.locate(&self.key, need).await?;
         }
-        Ok(turn)
+        Ok(admission)
     }
 
     /// Waits until the casts that are queued now have left.
