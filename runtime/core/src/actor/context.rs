@@ -381,7 +381,10 @@ impl<A: Actor> Cx<A> {
     /// task, a stream does not keep a keyed actor from being passivated, unless the actor owes a deferred reply.
     ///
     /// A busy actor takes about as many items as messages, but at most 64 for each pass through its mailbox.
-    /// A drain waits for the items that are ready, within its time limit.
+    ///
+    /// A drain waits for the items that are ready, within its time limit. A keyed actor that moves reads them for half of its
+    /// `shutdown` time, and a singleton for 2.5 s; a backlog that is left is reported as `StreamCutOff`. A stream whose
+    /// `size_hint` is endless, such as an `IntervalStream` or a merge with one, counts as a periodic timer and is not awaited.
     #[cfg(feature = "streams")]
     pub fn stream(
         &self,

@@ -14,10 +14,12 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
-use crate::life::watch::{Marker, Watch};
+use crate::life::watch::{Hold, Marker, Watch};
 use crate::message::stream::flow::{Flow, OwedStream};
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
@@ -74,6 +76,10 @@ pub(crate) struct DeferredReplies {
     pub(crate) has_late_continuation: bool,
     /// Whether the actor is draining, and has had only continuations left.
     pub(crate) awaits_continuations: bool,
+    /// Holds back the timers of such an actor, so that they cannot start one continuation after another.
+    pub(crate) hold: Hold,
+    /// Until when a draining actor reads the ready items of its streams. It is set when the drain first finds any.
+    pub(crate) reads_items_until: Option<Instant>,
     open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,

@@ -36,8 +36,14 @@ pub(crate) struct Watch {
 struct State {
     members: OrdMap<u64, Weak<dyn AnyCell>>,
     marks: Marks,
-    hold: TimerHold,
-    first_hold_at: Option<Instant>,
+    hold: Hold,
+}
+
+/// A [`TimerHold`] with its clock.
+#[derive(Debug, Default)]
+pub(crate) struct Hold {
+    timers: TimerHold,
+    first_began: Option<Instant>,
 }
 
 /// Connects a mailbox to a watch.
@@ -77,8 +83,7 @@ impl Watch {
     }
 
     pub(crate) fn holds_timers(&self) -> bool {
-        let state = self.state.lock();
-        state.first_hold_at.is_some_and(|began| state.hold.is_active(began.elapsed()))
+        self.state.lock().hold.is_active()
     }
 
     pub(super) fn has_member(&self, serial: u64) -> bool {
@@ -181,6 +186,7 @@ impl Inlet {
             }
             Incoming::Event(info)
                 if info.is::<TimerFired>()
+                    || StreamMarker::is_tick(info)
                     || info.is::<DrainMarker>()
                     || info.is::<CheckDrained>() =>
             {
@@ -194,8 +200,7 @@ impl Inlet {
         };
 
         if origin == Some(Origin::Inside) {
-            let now = state.first_hold_at.get_or_insert_with(Instant::now).elapsed();
-            state.hold.on_passed_on(now);
+            state.hold.on_passed_on();
         }
         if let Some(origin) = origin {
             state.marks.mark(self.receiver, origin);
@@ -216,6 +221,17 @@ impl State {
             return None;
         }
         Some(if self.marks.is_marked(serial) { Origin::Inside } else { Origin::Background })
+    }
+}
+
+impl Hold {
+    pub(crate) fn on_passed_on(&mut self) {
+        let now = self.first_began.get_or_insert_with(Instant::now).elapsed();
+        self.timers.on_passed_on(now);
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.first_began.is_some_and(|began| self.timers.is_active(began.elapsed()))
     }
 }
 

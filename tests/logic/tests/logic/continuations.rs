@@ -141,6 +141,34 @@ async fn an_endless_future_is_cut_off_in_time_for_terminate() {
     let config = node.spawn::<Config>(Steps::default()).await.unwrap();
     config.hang(false).unwrap();
     assert_eq!(node.drain(&config, secs(1)).await, ExitReason::Shutdown);
+    assert_eq!(count_dropped(&node), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_exit_counts_the_continuations_that_were_not_cancelled() {
+    for is_killed in [false, true] {
+        let node = Node::local().await.unwrap();
+        let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+        for cancels in [false, false, true] {
+            config.hang(cancels).unwrap();
+        }
+        config.version().await.unwrap();
+
+        let down = node.monitor(&config);
+        if is_killed {
+            node.kill(&config);
+        } else {
+            config.fail().unwrap();
+        }
+        down.await;
+        assert_eq!(count_dropped(&node), 2);
+    }
+}
+
+fn count_dropped(node: &Node) -> u64 {
+    let problems = node.problems();
+    let dropped = problems.iter().filter(|problem| problem.kind == "ContinuationDropped");
+    dropped.map(|problem| problem.count).sum()
 }
 
 #[tokio::test(start_paused = true)]

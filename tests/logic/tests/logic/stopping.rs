@@ -2,6 +2,7 @@
 
 mod background;
 mod chains;
+mod streams;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -94,7 +95,7 @@ impl Stage {
 
     #[cast]
     fn read_for_ever(&self, cx: &mut Cx<Self>) {
-        cx.stream(futures_util::stream::repeat_with(|| Countdown(1)));
+        cx.stream(futures_util::stream::poll_fn(|_| Some(Countdown(1)).into()));
     }
 
     /// Reads a stream that yields `burst` items after each pause.

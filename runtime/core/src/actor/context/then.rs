@@ -42,8 +42,8 @@ impl<A: Actor> Cx<A> {
     /// in which their futures finish. An error from `resume`, or a panic in either part, makes the actor exit.
     ///
     /// A drain, a handoff and a passivation wait for work that has begun, within their time limits, so use [`Cx::task`] for work
-    /// that may never end. Work that is cut off by the time limit, or by a conflict over its actor's key, is logged.
-    /// Any other exit, or [`Cx::cancel_task`], drops the future and the closure.
+    /// that may never end. Any other exit drops the future and the closure, and so does the loss of the actor's key in a
+    /// conflict. The node's reports count each as a loss of the kind `ContinuationDropped`, unless [`Cx::cancel_task`] drops it.
     ///
     /// A drained actor takes no calls meanwhile. A keyed actor or a singleton that moves takes them until a handler calls `then`
     /// again, and the future's calls through a [`Ref`](crate::Ref) fail in time for `resume` to handle the error.
@@ -65,7 +65,7 @@ impl<A: Actor> Cx<A> {
         }
 
         let owner: Arc<dyn AnyCell> = self.cell();
-        self.task(async move {
+        let task = self.task(async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
             let output = caught(OWNER.scope(Arc::clone(&owner), async { work.await })).await;
             let resume = Box::new(move |actor: &mut dyn Any, cx: &mut dyn Any| {
@@ -82,14 +82,21 @@ impl<A: Actor> Cx<A> {
                 _pending: pending,
                 _busy: busy,
             }
-        })
+        });
+        self.common.started().tasks.mark_continuation(task);
+        task
     }
 }
 
 impl Continuation {
     /// If a future of [`Cx::then`] is running, returns the actor that waits for it.
     pub(crate) fn waiting_actor() -> Option<Arc<dyn AnyCell>> {
-        OWNER.try_with(Arc::clone).ok().filter(|_| current_actor().is_none())
+        let owner = OWNER.try_with(Arc::clone).ok()?;
+        // The closure runs in the actor's own task.
+        if current_actor().is_some() {
+            return None;
+        }
+        Some(owner)
     }
 
     pub(crate) fn is_in(info: &Info) -> bool {

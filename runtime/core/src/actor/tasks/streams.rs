@@ -4,6 +4,9 @@
 //! and queues the marker again. A busy actor would then take only one item for each pass through its mailbox, so it queues a
 //! batch of markers: one for each message that it has handled since the previous batch. The mailbox never holds an item.
 //!
+//! Polling cannot tell a backlog from an interval whose reader is slow, since both are always ready. So a stop relies on the
+//! `size_hint`: a stream that declares itself *endless* counts as a periodic timer, and the ready items of any other are work.
+//!
 //! `cx.stream` is a Cargo feature, because local actors do not otherwise need `futures-core`.
 
 use std::fmt;
@@ -30,6 +33,9 @@ const BATCH_LEN_MAX: u64 = 64;
 /// After this time, the actor skips the rest of a batch except its last item, so that slow items do not hold up messages.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
+/// This many items in a row are a backlog. A single one may be periodic.
+const BACKLOG_LEN_MIN: u64 = 2;
+
 /// The streams of one actor.
 #[derive(Default)]
 pub(super) struct Streams(Mutex<OrdMap<TaskRef, Attached>>);
@@ -43,7 +49,7 @@ struct Attached {
     handled: u64,
     /// When the actor reached the first marker of the batch that it is working on.
     batch_began: Option<Instant>,
-    /// How many items the stream has yielded since it last had none. Two in a row are a backlog.
+    /// How many items the stream has yielded since it last had none.
     ready_count: u64,
 }
 
@@ -52,6 +58,23 @@ struct MailboxWaker {
     cell: Weak<dyn AnyCell>,
     /// Whether the last marker of a batch is in the mailbox.
     is_queued: AtomicBool,
+    is_endless: bool,
+}
+
+impl Attached {
+    fn may_have_work(&self) -> bool {
+        !self.waker.is_endless && self.waker.is_queued.load(Ordering::Acquire)
+    }
+
+    /// Tells a stop what the item that the stream has just yielded means for it.
+    fn note_item(&mut self) {
+        self.ready_count += 1;
+        if self.waker.is_endless {
+            self.waker.note_tick();
+        } else if self.ready_count == BACKLOG_LEN_MIN {
+            self.waker.report_backlog();
+        }
+    }
 }
 
 impl MailboxWaker {
@@ -61,9 +84,18 @@ impl MailboxWaker {
         }
     }
 
+    fn note_tick(&self) {
+        if let Some(cell) = self.cell.upgrade()
+            && let Some(activity) = cell.activity()
+        {
+            activity.note_tick();
+        }
+    }
+
     fn push_marker(&self, is_last: bool) {
         if let Some(cell) = self.cell.upgrade() {
-            cell.push_info(Info::new(StreamMarker { task: self.task, is_last }));
+            let marker = StreamMarker { task: self.task, is_last, is_endless: self.is_endless };
+            cell.push_info(Info::new(marker));
         }
     }
 }
@@ -88,12 +120,20 @@ impl Streams {
     }
 
     pub(super) fn has_ready(&self) -> bool {
-        self.0.lock().values().any(|stream| stream.waker.is_queued.load(Ordering::Acquire))
+        self.0.lock().values().any(Attached::may_have_work)
+    }
+
+    pub(super) fn count_backlogs(&self) -> usize {
+        let streams = self.0.lock();
+        streams
+            .values()
+            .filter(|stream| stream.may_have_work() && stream.ready_count >= BACKLOG_LEN_MIN)
+            .count()
     }
 
     /// Polls a stream once, and returns its item or the event for its end.
     fn poll(&mut self, node: &Node, marker: &StreamMarker, handled: u64) -> Option<Info> {
-        let StreamMarker { task, is_last } = *marker;
+        let StreamMarker { task, is_last, .. } = *marker;
         let streams = self.0.get_mut();
         let stream = streams.get_mut(&task)?;
         if is_last {
@@ -103,6 +143,7 @@ impl Streams {
         } else if stream.batch_began.get_or_insert_with(Instant::now).elapsed() >= BATCH_TIME_MAX {
             return None;
         }
+
         let waker = Waker::from(Arc::clone(&stream.waker));
         let result = match catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&waker))) {
             Ok(Poll::Pending) => {
@@ -115,13 +156,12 @@ impl Streams {
                 return None;
             }
             Ok(Poll::Ready(Some(item))) => {
-                stream.ready_count += 1;
-                if stream.ready_count == 2 {
-                    stream.waker.report_backlog();
-                }
+                stream.note_item();
                 if is_last {
                     let messages = handled - std::mem::replace(&mut stream.handled, handled);
-                    (1..messages.min(BATCH_LEN_MAX)).for_each(|_| stream.waker.push_marker(false));
+                    for _ in 1..messages.min(BATCH_LEN_MAX) {
+                        stream.waker.push_marker(false);
+                    }
                     waker.wake();
                 }
                 return Some(item);
@@ -129,6 +169,7 @@ impl Streams {
             Ok(Poll::Ready(None)) => Ok(()),
             Err(panic) => Err(panic),
         };
+
         if let Err(reason) = &result
             && let Some(cell) = stream.waker.cell.upgrade()
         {
@@ -147,14 +188,17 @@ impl Tasks {
         stream: impl Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
         let task = TaskRef(node.next_ref());
+        let is_endless = stream.size_hint() == (usize::MAX, None);
         let mut stream = Box::pin(stream);
         let mut is_first = true;
         let poll_item = Box::new(move |context: &mut Context<'_>| {
             let wrap = |item| Info::item(item, std::mem::take(&mut is_first));
             stream.as_mut().poll_next(context).map(|item| item.map(wrap))
         });
+
         let cell = Arc::downgrade(cell);
-        let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
+        let waker =
+            Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false), is_endless });
         let stream = Attached {
             poll_item,
             waker: Arc::clone(&waker),

@@ -12,7 +12,7 @@ impl<A: Referable> Spawn<A> {
     /// When the last clone of that `Ref` has been dropped, and the calls through it have ended, the actor
     /// [drains](crate::Node::drain) without a time limit: it handles its queued messages, runs `terminate`, and exits with
     /// `Shutdown`. Pids, names and groups do not keep it running. As with an `Arc`, actors that own each other never stop.
-    /// Nor does an actor that always has a [`Cx::then`](crate::Cx::then) under way.
+    /// Nor does an actor whose work never ends, such as a [`Cx::then`](crate::Cx::then) that always starts another.
     ///
     /// The `Ref` cannot be sent to another node. An actor on another node keeps running if this node is lost, or cannot
     /// reach it at the time of the drop.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
+use futures_util::{StreamExt, stream};
 use starlings::prelude::*;
 use starlings_fixtures::{ms, secs, simulate};
 use tokio::time::sleep;
@@ -61,13 +62,33 @@ fn timers_that_start_tasks_or_continuations_do_not_hold_up_a_drain() {
 }
 
 #[test]
+fn timers_whose_continuations_overlap_do_not_keep_a_drained_actor_running() {
+    let beginnings: [fn(&mut Cx<Source>); 2] = [
+        |cx| _ = cx.send_every(ms(100), || Cue::Continuation),
+        |cx| _ = cx.stream(stream::repeat(ms(100)).then(sleep).map(|()| Cue::Continuation)),
+    ];
+    for begin in beginnings {
+        simulate(async |world| {
+            let node = draining(&world).await;
+            let stage = stage(&node, &Arc::default()).await;
+            let source = node.spawn::<Source>((stage, begin)).await.unwrap();
+            sleep(secs(1)).await;
+
+            let took = time_of(node.drain(&source, secs(30))).await;
+            assert!(took < secs(1), "{took:?}");
+            assert!(node.problems().is_empty(), "{:?}", node.problems());
+        });
+    }
+}
+
+#[test]
 fn a_drain_waits_for_what_the_handler_of_a_single_item_has_sent() {
     simulate(async |world| {
         let (node, tally) = (draining(&world).await, Arc::default());
         let other = stage(&node, &Arc::default()).await;
         other.bounce(other.clone(), 20).unwrap();
         start_source(&node, stage(&node, &tally).await, |cx| {
-            cx.stream(futures_util::stream::once(async {
+            cx.stream(stream::once(async {
                 sleep(secs(1)).await;
                 Cue::Cast
             }));

@@ -1,16 +1,25 @@
 //! An actor's part in a [drain](crate::life::draining): which of its work counts, and when it may exit.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Common;
 use crate::actor::info::Info;
+use crate::actor::tasks::StreamMarker;
 use crate::actor::timing::ActorTimers;
 use crate::life::activity::Activity;
 use crate::life::cell::ActorRecord;
 use crate::life::core::Core;
-use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
+use crate::life::draining::{
+    CheckDrained, DeferredReplies, DrainMarker, RECHECK_INTERVAL, recheck_until_exit,
+};
 use crate::life::handoff::Handoff;
 use crate::life::quiet::Scope;
+use crate::message::call::CALL_TIMEOUT_DEFAULT;
+use crate::node::problems::Problem;
+use crate::node::timers::{TimerAction, saturating_add};
 use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
@@ -46,44 +55,76 @@ impl Common {
         cell: &dyn ActorRecord,
         info: Info,
     ) -> Option<Info> {
-        if !info.is::<CheckDrained>() {
-            return match info.downcast::<DrainMarker>() {
-                Ok(mark) => {
-                    self.on_marker(cell, mark);
-                    None
-                }
-                Err(other) => Some(other),
-            };
-        }
-        if let Some(extras) = &mut *self.extras {
-            extras.is_exiting |=
-                extras.handoff.as_ref().is_some_and(|handoff| handoff.is_settling());
+        if info.is::<CheckDrained>() {
+            self.check_drained(cell);
+            return None;
         }
 
-        // An instance that is too slow to hand over is killed, so an endless stream would cost it its state.
-        if self.has_ready_items() && !self.handoff().is_some_and(Handoff::is_asked_to_exit) {
-            cell.mailbox().push_info(Info::new(CheckDrained));
-        } else if !self.awaits_replies() {
-            if self.settles_for_continuations() && !cell.core().is_exiting() {
-                self.check_after_continuations(cell);
-                return None;
+        match info.downcast::<DrainMarker>() {
+            Ok(mark) => {
+                self.on_marker(cell, mark);
+                None
             }
+            Err(other) => Some(other),
+        }
+    }
 
+    /// Lets a draining actor exit, or arranges the next check if it still has work.
+    fn check_drained(&mut self, cell: &dyn ActorRecord) {
+        if let Some(extras) = &mut *self.extras
+            && extras.handoff.as_deref().is_some_and(Handoff::is_settling)
+        {
+            extras.is_exiting = true;
+        }
+
+        if self.has_ready_items() && Instant::now() < self.end_of_reading() {
+            cell.mailbox().push_info(Info::new(CheckDrained));
+        } else if self.awaits_replies() {
+            self.check_after_replies(cell);
+        } else if self.settles_for_continuations() && !cell.core().is_exiting() {
+            self.check_after_continuations(cell);
+        } else {
             cell.core().note_closing();
             self.exit_after_continuations(cell);
             if let Some(handoff) = self.handoff() {
                 handoff.end_settling(&self.node);
             }
-        } else if !std::mem::replace(&mut self.deferred().is_awaited, true) {
-            let cell = self.node.cell(cell.core().pid().serial())?;
-            let DeferredReplies { calls, streams, .. } = self.deferred();
-            calls.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
-            if streams.has_any() {
-                streams.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
-                self.node.run(recheck_until_exit(cell));
-            }
         }
-        None
+    }
+
+    /// When a draining actor stops waiting for the ready items of its streams. The first call fixes that time.
+    fn end_of_reading(&mut self) -> Instant {
+        let end = saturating_add(Instant::now(), self.reading_time());
+        *self.deferred().reads_items_until.get_or_insert(end)
+    }
+
+    /// A stream may stay ready for ever, while callers wait for the successor of an actor that moves. So such an actor reads
+    /// for only half of its time. Any other drain is ended by whoever has asked for it.
+    fn reading_time(&self) -> Duration {
+        let Some(handoff) = self.handoff() else { return Duration::MAX };
+        let Some(mut time) = handoff.work_time_left() else { return Duration::MAX };
+
+        // A singleton has the time of its node's whole drain, which its callers would not outlast.
+        if handoff.recipient().kind.is_none() {
+            time = time.min(CALL_TIMEOUT_DEFAULT);
+        }
+        time.min(self.node.work_time_left()) / 2
+    }
+
+    /// Queues a check for when the replies that the actor owes have been sent, unless the drain is waiting for them already.
+    fn check_after_replies(&mut self, cell: &dyn ActorRecord) {
+        if self.deferred().is_awaited {
+            return;
+        }
+
+        let Some(cell) = self.node.cell(cell.core().pid().serial()) else { return };
+        let owed = self.deferred();
+        owed.is_awaited = true;
+        owed.calls.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+        if owed.streams.has_any() {
+            owed.streams.keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+            self.node.run(recheck_until_exit(cell));
+        }
     }
 
     /// Shuts the mailbox, and lets the actor exit once it has neither messages nor continuations.
@@ -113,11 +154,17 @@ impl Common {
             && self.handoff().is_some_and(Handoff::is_settling)
     }
 
-    /// Called when a handler starts a continuation. Steady traffic must not keep the mailbox of a settling actor open.
+    /// Called when a handler starts a continuation.
     pub(crate) fn note_new_continuation(&mut self, cell: &dyn ActorRecord) {
-        if self.extras.as_ref().is_some_and(|extras| extras.is_exiting)
-            && !std::mem::replace(&mut self.deferred().has_late_continuation, true)
-        {
+        let is_settling = self.extras.as_ref().is_some_and(|extras| extras.is_exiting);
+        let owed = self.deferred();
+        if owed.awaits_continuations {
+            owed.hold.on_passed_on();
+        }
+
+        // Steady traffic must not keep the mailbox of a settling actor open.
+        if is_settling && !owed.has_late_continuation {
+            owed.has_late_continuation = true;
             cell.mailbox().push_info(Info::new(CheckDrained));
         }
     }
@@ -126,34 +173,69 @@ impl Common {
         self.owed().is_some_and(|owed| owed.continuations.has_any())
     }
 
-    /// Warns if the actor exits with continuations although it was being drained.
-    pub(super) fn log_cut_off(&self, core: &Core) {
-        let has_waited = |owed: &DeferredReplies| owed.is_awaited || owed.awaits_continuations;
-        if self.has_continuations()
-            && (self.owed().is_some_and(has_waited)
-                || self.handoff().is_some_and(Handoff::is_asked_to_exit)
-                || self.node.is_draining())
-        {
-            tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped before its `cx.then` had finished: if it ran out of time, allow more for the stop, or run endless work with `cx.task`");
+    /// Reports the continuations that an exiting actor drops, and the backlogs of streams that a drain has not finished.
+    pub(super) fn report_cut_off(&self, core: &Core) {
+        let tasks = &self.started().tasks;
+        let continuations = tasks.count_continuations();
+        if continuations > 0 {
+            let problem = Problem::loss("ContinuationDropped", core.type_name(), &"")
+                .described("the actor exited before the closures of `cx.then` had run");
+            self.node.report_problem(problem.of(core.pid()).times(continuations as u64));
+            if self.was_draining() {
+                tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped before its `cx.then` had finished: if it ran out of time, allow more for the stop, or run endless work with `cx.task`");
+            }
+        }
+
+        let backlogs = tasks.count_backlogs();
+        if backlogs > 0 && (self.was_draining() || core.drained().is_some()) {
+            let problem = Problem::loss("StreamCutOff", core.type_name(), &"")
+                .described("the actor stopped while it was reading the backlogs of these streams");
+            self.node.report_problem(problem.of(core.pid()).times(backlogs as u64));
+            tracing::warn!(node = %self.node.name(), pid = %core.pid(), kind = core.type_name(), "an actor stopped while it was reading the backlog of a `cx.stream`: allow more time for the stop, or use `cx.send_every` for periodic work");
         }
     }
 
-    /// Holds back a due timer if a drain asks for that, and no caller or reader may be waiting for the timer.
-    pub(super) fn holds_back(&self, cell: &dyn ActorRecord, info: &Info) -> bool {
+    fn was_draining(&self) -> bool {
+        let has_waited = self.owed().is_some_and(|owed| {
+            owed.is_awaited || owed.awaits_continuations || owed.reads_items_until.is_some()
+        });
+        has_waited
+            || self.handoff().is_some_and(Handoff::is_asked_to_exit)
+            || self.node.is_draining()
+    }
+
+    /// Whether a drain asks for timers to be held back, and no caller or reader may be waiting for one.
+    #[inline]
+    pub(super) fn holds_timers(&self, cell: &dyn ActorRecord) -> bool {
         let Some(owed) = self.owed() else { return false };
-        owed.watch.upgrade().is_some_and(|watch| watch.holds_timers())
+        let is_asked =
+            owed.hold.is_active() || owed.watch.upgrade().is_some_and(|watch| watch.holds_timers());
+        is_asked
             && !cell.activity().is_some_and(Activity::is_built_in)
             && !owed.calls.has_any()
             && !self.has_working_streams()
             && cell.fill().postponed == 0
-            && self.timers().is_some_and(|timers| timers.hold_back(info))
+    }
+
+    /// Delays the event of a timer or of an endless stream, and returns any other event.
+    #[cold]
+    pub(super) fn hold_back(&self, cell: &dyn ActorRecord, info: Info) -> Option<Info> {
+        if StreamMarker::is_tick(&info) {
+            let cell = self.node.cell(cell.core().pid().serial())?;
+            let requeue = TimerAction::Run(Box::new(move || cell.push_info(info)));
+            self.node.set_timer(Instant::now() + RECHECK_INTERVAL, requeue);
+            return None;
+        }
+
+        let is_held = self.timers().is_some_and(|timers| timers.hold_back(&info));
+        if is_held { None } else { Some(info) }
     }
 
     /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
     fn on_marker(&mut self, cell: &dyn ActorRecord, mut mark: DrainMarker) {
         let DrainMarker::Round(marker) = &mut mark else { return };
         let Some(marker) = Arc::get_mut(marker) else { return };
-        if marker.scope != Scope::Idle && self.timers().is_some() {
+        if marker.scope != Scope::Idle && self.started.get().is_some() {
             self.deferred().watch = Weak::clone(&marker.watch);
         }
 

@@ -1,0 +1,111 @@
+//! A stop waits for the backlog of a `cx.stream`, but not for a stream that declares itself endless.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use futures_util::stream;
+use starlings::prelude::*;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate, supervise};
+use tokio::time::sleep;
+
+use super::{Tally, draining, time_of};
+
+#[derive(Debug, Clone)]
+struct Item;
+
+struct Reader(Arc<Tally>);
+
+#[actor(name = "test.stopping.reader", spawnable = false)]
+impl Reader {
+    fn init(tally: Arc<Tally>) -> Self {
+        Self(tally)
+    }
+
+    #[call]
+    async fn own(&self, cx: &mut Cx<Self>) -> Pid<Self> {
+        let child = cx.child::<Self>(Arc::clone(&self.0), |child| child).await;
+        child.unwrap().pid().await.unwrap()
+    }
+
+    /// Like an `IntervalStream` with a slow reader, this stream is endless and always ready.
+    #[call]
+    fn read_ticks(&self, cx: &mut Cx<Self>) {
+        cx.stream(stream::repeat(Item));
+    }
+
+    #[call]
+    fn read_backlog(&self, len: u32, cx: &mut Cx<Self>) {
+        cx.stream(stream::iter((0..len).map(|_| Item)));
+    }
+
+    #[info]
+    async fn take(&self, _item: Item, cx: &mut Cx<Self>) {
+        sleep(ms(100)).await;
+        self.0.hops.fetch_add(1, SeqCst);
+        let _ = cx.pid().follow_up();
+    }
+
+    #[cast]
+    fn follow_up(&self) {}
+
+    fn terminate(&mut self, _reason: &ExitReason) {
+        self.0.terminated.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+fn an_interval_with_a_slow_reader_holds_up_no_stop() {
+    for how in ["shutdown", "drain", "owner"] {
+        simulate(async |world| {
+            let node = draining(&world).await;
+            let owner = node.spawn::<Reader>(Arc::default()).await.unwrap();
+            let reader = owner.own().await.unwrap();
+            reader.read_ticks().await.unwrap();
+            sleep(secs(1)).await;
+
+            let took = match how {
+                "shutdown" => time_of(node.shutdown()).await,
+                "drain" => time_of(node.drain(&reader, secs(30))).await,
+                _ => time_of(node.drain(&owner, secs(30))).await,
+            };
+            assert!(took < secs(2), "{how}: {took:?}");
+        });
+    }
+}
+
+#[test]
+fn an_actor_that_moves_reads_its_backlog_or_reports_it_and_fails_no_call() {
+    for (how, len) in [("key", 20), ("key", 1000), ("singleton", 20), ("singleton", 1000)] {
+        simulate(async |world| {
+            let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+            let tally = Arc::<Tally>::default();
+            for node in [&a, &b] {
+                let shared = Arc::clone(&tally);
+                let child = if how == "key" {
+                    Keyed::<Reader>::by(move |_| Arc::clone(&shared))
+                        .shards(1)
+                        .into_child("readers")
+                } else {
+                    spec::<Reader>(shared).cluster_name("reader").into()
+                };
+                supervise(node, child).await;
+                sleep(ms(500)).await;
+            }
+            let reader: Ref<Reader> =
+                if how == "key" { b.keyed("readers").get("x") } else { b.names().get("reader") };
+            reader.read_backlog(len).await.unwrap();
+
+            // Calls from another node make the actor move before its node is quiet.
+            tokio::join!(a.shutdown(), async {
+                while tally.terminated.load(SeqCst) == 0 {
+                    reader.read_backlog(0).await.unwrap();
+                }
+            });
+
+            let is_reported = a.problems().iter().any(|problem| problem.kind == "StreamCutOff");
+            assert_eq!(tally.hops.load(SeqCst) == len, len == 20, "{how}: {tally:?}");
+            assert_eq!(is_reported, len > 20, "{how}");
+        });
+    }
+}
