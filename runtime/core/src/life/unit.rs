@@ -40,7 +40,7 @@ impl Node {
         let list = || {
             let mut members = self.tree_of(supervisor);
             members.push(Arc::clone(&owner));
-            (!owner.core().is_exiting()).then_some(members)
+            if owner.core().is_exiting() { None } else { Some(members) }
         };
         let time = self.time_of_unit(supervisor);
         let end = Instant::now().checked_add(time);

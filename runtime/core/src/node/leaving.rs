@@ -49,8 +49,8 @@ const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 /// busy machine.
 const LINGER: Duration = Duration::from_millis(100);
 
-/// How long the node waits for successors to receive the state that its actors have handed off. 15 s covers the turns
-/// of five standbys, or a pause of 10 s and a reconnection.
+/// How long the node waits for successors to receive the state that its actors have handed off. 15 s covers an election
+/// among five standbys, or a pause of 10 s and a reconnection.
 const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// How long the node holds handoff state for which no successor is in sight. Within 2 s, a session that was reset has
@@ -97,11 +97,13 @@ impl Node {
     fn has_standby(&self, cell: &dyn AnyCell) -> bool {
         let core = cell.core();
         let is_local_child = core.is_supervised() && core.parent().is_some_and(AnyPid::is_local);
-        let handoff = is_local_child.then(|| core.handoff()).flatten();
-        let Some(((_, name), registry)) = handoff.and_then(|it| it.name()).zip(self.registry())
-        else {
+        if !is_local_child {
             return false;
-        };
+        }
+
+        let Some(handoff) = core.handoff() else { return false };
+        let Some((_, name)) = handoff.name() else { return false };
+        let Some(registry) = self.registry() else { return false };
         let candidates = registry.candidates(self, &name);
         candidates.iter().any(|(supervisor, _)| !self.bind(supervisor).is_on_leaving_node())
     }
@@ -133,17 +135,28 @@ impl Node {
         if peer.is_leaving.swap(true, Ordering::AcqRel) {
             return;
         }
+
         let node = self.clone();
         let peer = Arc::clone(peer);
-        self.run(async move {
-            let is_on_peer = |parent: &AnyPid| parent.instance() == peer.instance();
-            let bonded = peer.bonded_serials().into_iter().filter_map(|serial| node.cell(serial));
-            let children = bonded.filter(|cell| cell.core().parent().is_some_and(is_on_peer));
-            let children: OrdSet<_> = children.map(|cell| cell.core().pid().serial()).collect();
-            if let Some(registry) = node.registry().filter(|_| !children.is_empty()) {
-                registry.withdraw(&node, &|pid| pid.is_local() && children.contains(&pid.serial()));
+        self.run(async move { node.withdraw_children_of(&peer) });
+    }
+
+    fn withdraw_children_of(&self, peer: &Arc<Peer>) {
+        let mut children = OrdSet::new();
+        for serial in peer.bonded_serials() {
+            if let Some(cell) = self.cell(serial)
+                && let Some(parent) = cell.core().parent()
+                && parent.instance() == peer.instance()
+            {
+                children.insert(serial);
             }
-        });
+        }
+
+        if !children.is_empty()
+            && let Some(registry) = self.registry()
+        {
+            registry.withdraw(self, &|pid| pid.is_local() && children.contains(&pid.serial()));
+        }
     }
 
     /// Stops accepting work, and finishes the work in progress, within the limits of the [`Schedule`].
@@ -198,6 +211,7 @@ impl Node {
     async fn finish_first_work(&self) {
         self.timeout(LINGER, pending::<()>()).await;
         self.0.requests.until_finished().await;
+
         let actors = self.program_actors();
         let watch = Watch::new(Scope::Node);
         for cell in &actors {
@@ -238,7 +252,8 @@ impl Node {
         let cut_off = async {
             self.state_waiters().until_due(|| self.instant_of(limit)).await;
 
-            let (node, phase) = (self.name(), self.0.progress.phase());
+            let node = self.name();
+            let phase = self.0.progress.phase();
             let step = *self.0.progress.step.lock();
             if is_last {
                 let busy = busy_types(&self.program_actors());
@@ -300,7 +315,11 @@ impl Node {
 
     /// Waits until no more calls come for the names and groups that this node has given up.
     pub(super) async fn wait_for_peer_acks(&self) {
-        let Some(registry) = self.registry().filter(|_| !self.nodes().is_empty()) else { return };
+        let Some(registry) = self.registry() else { return };
+        if self.nodes().is_empty() {
+            return;
+        }
+
         self.state_waiters().within(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
         self.timeout(LINGER, pending::<()>()).await;
     }
@@ -308,7 +327,11 @@ impl Node {
     /// Waits until the successors of the actors that have exited have received their handoff state. A node that has
     /// gone silent during the shutdown is waited for too, because it may be a successor that is only paused.
     pub(super) async fn wait_for_handoffs(&self, sessions_ended_before: u64) {
-        let Some(registry) = self.registry().filter(|_| self.has_had_peers()) else { return };
+        let Some(registry) = self.registry() else { return };
+        if !self.has_had_peers() {
+            return;
+        }
+
         let end = Instant::now() + HAND_ON_WAIT_MAX;
         let mut unwanted_since = None;
         let due = || {
@@ -319,7 +342,8 @@ impl Node {
                 unwanted_since = None;
                 return Some(end);
             }
-            Some(end.min(*unwanted_since.get_or_insert_with(Instant::now) + SUCCESSOR_WAIT_MAX))
+            let since = *unwanted_since.get_or_insert_with(Instant::now);
+            Some(end.min(since + SUCCESSOR_WAIT_MAX))
         };
         self.state_waiters().until_due(due).await;
     }
@@ -327,6 +351,7 @@ impl Node {
     /// Waits until these actors have no postponed messages, or their number has not fallen for the default call timeout.
     async fn wait_for_postponed(&self, mut actors: Members) {
         actors.retain(|cell| cell.fill().postponed > 0);
+
         let mut fewest = u64::MAX;
         let mut progress_at = Instant::now();
         while progress_at.elapsed() < CALL_TIMEOUT_DEFAULT {

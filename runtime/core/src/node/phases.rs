@@ -59,7 +59,14 @@ type Step = fn(Node) -> BoxFuture<'static, ()>;
 
 /// The registered steps. They are an extension, so none begins after the node has released its resources.
 #[derive(Default)]
-struct Steps(Mutex<OrdMap<(Phase, &'static str), Step>>);
+struct Steps(Mutex<OrdMap<StepKey, Step>>);
+
+/// Identifies a step, and gives the steps their order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StepKey {
+    phase: Phase,
+    name: &'static str,
+}
 
 /// How far the shutdown has progressed.
 #[derive(Default)]
@@ -82,7 +89,9 @@ impl Progress {
 
     /// The name of the phase in progress.
     pub(super) fn phase(&self) -> Option<&'static str> {
-        NAMES.get(usize::from(self.reached.load(Ordering::Acquire).checked_sub(1)?)).copied()
+        let reached = usize::from(self.reached.load(Ordering::Acquire));
+        let index = reached.checked_sub(1)?;
+        NAMES.get(index).copied()
     }
 }
 
@@ -94,7 +103,7 @@ impl Node {
     /// late, or if an earlier step of its phase uses up that time.
     #[doc(hidden)]
     pub fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
-        self.extension(Steps::default).0.lock().insert((phase, name), step);
+        self.extension(Steps::default).0.lock().insert(StepKey { phase, name }, step);
     }
 
     /// Returns the name of the phase that the deadline of [`Node::shutdown_within`] has cut off, if any. The end of the drain
@@ -117,10 +126,17 @@ impl Node {
         self.advance(phase);
         *self.0.progress.step.lock() = "runtime";
         own.await;
-        let steps = self.find_extension::<Steps>().map(|steps| steps.0.lock().clone());
-        for ((_, name), step) in steps.into_iter().flatten().filter(|((of, _), _)| *of == phase) {
-            *self.0.progress.step.lock() = name;
-            step(self.clone()).await;
+
+        // The steps are copied, because no lock may be held while they run.
+        let steps = match self.find_extension::<Steps>() {
+            Some(steps) => steps.0.lock().clone(),
+            None => return,
+        };
+        for (key, step) in steps {
+            if key.phase == phase {
+                *self.0.progress.step.lock() = key.name;
+                step(self.clone()).await;
+            }
         }
     }
 }

@@ -62,10 +62,11 @@ impl Node {
         if drain_time.is_zero() {
             self.advance(Phase::Actors);
         }
+
         if is_first {
             tracing::info!(node = %self.name(), "node shutting down");
-            let shutdown = Shutdown(self.clone());
-            self.run(async move { shutdown.0.shut_down_gracefully(drain_time).await });
+            let guard = ShutdownGuard { node: self.clone() };
+            self.run(async move { guard.node.shut_down_gracefully(drain_time).await });
         }
     }
 
@@ -93,14 +94,17 @@ impl Node {
         if self.timeout(time, self.wait_for_shutdown()).await.is_some() {
             return;
         }
+
         if let Some(phase) = self.0.progress.phase() {
             let _ = self.0.progress.late.set(phase);
             let step = *self.0.progress.step.lock();
             tracing::warn!(node = %self.name(), phase, step, "the shutdown has reached its deadline, so its remaining work is lost: allow more time");
         }
+
         self.advance(Phase::Actors);
         let (services, left) = self.actors().into_iter().partition(|cell| self.is_service(cell));
         self.kill_all(left).await;
+
         // The graceful shutdown may be stuck on an actor that cannot be killed. Close the sessions before killing the
         // services: the sessions are among those services, and other nodes must see a graceful close.
         self.close_sessions().await;
@@ -125,6 +129,7 @@ impl Node {
         if left.is_empty() {
             return;
         }
+
         let node = self.name();
         let ended = all_exited(&left);
         tracing::warn!(%node, left = left.len(), busy = busy_types(&left), "killing the remaining actors: the shutdown took too long");
@@ -140,9 +145,11 @@ impl Node {
         if !drain_time.is_zero() {
             self.finish_work().await;
         }
+
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         let actors = self.stop_all(|cell| self.is_root(cell) && !is_system(cell));
         self.run_phase(Phase::Actors, actors).await;
+
         let deliver = async {
             self.announce_stopping();
             self.flush_deliverable().await;
@@ -154,6 +161,7 @@ impl Node {
         };
         self.run_phase(Phase::Deliver, deliver).await;
         self.run_phase(Phase::Handoff, self.wait_for_handoffs(sessions_ended_before)).await;
+
         let farewell = async {
             if self.0.has_routed_actors.load(Ordering::Relaxed) {
                 self.say_farewell_to_routers().await;
@@ -161,11 +169,13 @@ impl Node {
         };
         self.run_phase(Phase::Peers, farewell).await;
         self.close_routers();
+
         let services = async {
             self.stop_all(is_system).await;
             self.close_sessions().await;
         };
         self.run_phase(Phase::Services, services).await;
+
         self.run_phase(Phase::Save, async {}).await;
         self.run_phase(Phase::Cleanup, self.stop_all(|_| true)).await;
         self.release_resources();
@@ -188,15 +198,8 @@ impl Node {
     pub(super) fn release_resources(&self) {
         self.advance(Phase::Released);
         self.close_routers();
-        if let Some(registry) = self.registry()
-            && registry.count_values(self) > 0
-        {
-            registry.drop_backlogs(self);
-        }
-        if let count @ 1.. = self.registry().map_or(0, |registry| registry.count_values(self)) {
-            let why = "this node shut down before another node took over";
-            tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");
-        }
+        self.drop_handoff_state();
+
         let mut extensions = Vec::new();
         self.0.extensions.retain(|_, extension| {
             extensions.push(Arc::clone(extension));
@@ -204,11 +207,26 @@ impl Node {
         });
         // Drop them outside of the table's locks, because a drop may look up another extension.
         drop(extensions);
+
         self.state_waiters().wake();
         self.timers().cancel_acts();
         let carrier = self.0.carrier.write().take();
         // Drop it outside of the lock, because the drop may read `carrier`.
         drop(carrier);
+    }
+
+    /// Reports the casts and values that no successor has taken.
+    fn drop_handoff_state(&self) {
+        let Some(registry) = self.registry() else { return };
+        if registry.count_values(self) > 0 {
+            registry.drop_backlogs(self);
+        }
+
+        let count = registry.count_values(self);
+        if count > 0 {
+            let why = "this node shut down before another node took over";
+            tracing::warn!(node = %self.name(), count, why, "an actor's handoff state was lost before a successor received it");
+        }
     }
 
     /// Stops the selected actors. Supervisors get as long as they need; other actors are killed after
@@ -258,11 +276,13 @@ fn time_to_stop(core: &Core) -> Duration {
 
 /// A guard for a shutdown in progress. Dropping it reports that the shutdown is over, even if the runtime was dropped
 /// first.
-struct Shutdown(Node);
+struct ShutdownGuard {
+    node: Node,
+}
 
-impl Drop for Shutdown {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
-        self.0.0.is_shut_down.send_replace(true);
+        self.node.0.is_shut_down.send_replace(true);
     }
 }
 

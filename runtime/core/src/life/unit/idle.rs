@@ -49,9 +49,15 @@ impl IdleCheck {
             return true;
         }
 
-        let (own, owner) = (node.clone(), Arc::clone(owner));
+        let own = node.clone();
+        let owner = Arc::clone(owner);
         let wait = async move {
-            let list = || (!owner.core().is_exiting()).then(|| members_of(&own, &owner));
+            let list = || {
+                if owner.core().is_exiting() {
+                    return None;
+                }
+                Some(members_of(&own, &owner))
+            };
             own.until_unit_quiet(supervisor.core(), Scope::Idle, &list, None).await;
         };
         self.remote_wait.get_or_insert_with(|| node.run(wait));

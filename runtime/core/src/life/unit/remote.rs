@@ -100,7 +100,8 @@ impl Node {
         is_stopping: bool,
         call: CallRef,
     ) {
-        let (node, peer) = (self.clone(), Arc::clone(peer));
+        let node = self.clone();
+        let peer = Arc::clone(peer);
         self.run(async move {
             let list = || node.with_descendants(node.children_of_remote(&peer, parent));
             let scope = if is_stopping { Scope::Children } else { Scope::Idle };
