@@ -142,6 +142,8 @@ pub(super) const KINDS: &[(&str, &[&str])] = &[
             "TopicBadEvent",
             "TopicGap",
             "GivenUp",
+            "ContinuationDropped",
+            "StreamCutOff",
         ],
     ),
     (

@@ -247,6 +247,23 @@ impl Asker {
     fn ping(&self) {}
 
     #[call]
+    async fn relay(&self, other: Ref<Self>) -> bool {
+        other.ping().await.is_ok()
+    }
+
+    #[call]
+    fn ask_through(&self, relay: Pid<Self>, other: Ref<Self>, cx: &mut Cx<Self>) {
+        let asking = async move {
+            sleep(ms(100)).await;
+            relay.relay(other).await
+        };
+        cx.then(asking, |asker, _, _| {
+            asker.0.lock().push(Ok(()));
+            Ok(())
+        });
+    }
+
+    #[call]
     fn ask(&self, other: Ref<Self>, cx: &mut Cx<Self>) {
         let asking = async move {
             sleep(ms(100)).await;
@@ -301,4 +318,19 @@ async fn a_continuation_does_not_wait_for_its_own_drained_actor() {
     asker.ask(node.get("asker")).await.unwrap();
     node.drain(&asker, secs(5)).await;
     assert_eq!(*answers.lock(), [Err(CallError::NoProc.into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_continuation_that_calls_back_through_a_relay_runs_after_the_timeout_or_is_counted() {
+    for (time, dropped) in [(secs(10), 0), (secs(2), 1)] {
+        let node = Node::local().await.unwrap();
+        let answers = Answers::default();
+        let relay = node.spawn::<Asker>(Answers::default()).await.unwrap();
+        let asker = node.spawn::<Asker>(Arc::clone(&answers)).name("asker").await.unwrap();
+        asker.ask_through(relay, node.get("asker")).await.unwrap();
+
+        node.drain(&asker, time).await;
+        assert_eq!(count_dropped(&node), dropped);
+        assert_eq!(answers.lock().len() as u64, 1 - dropped);
+    }
 }

@@ -87,7 +87,7 @@ fn an_actor_that_moves_reads_its_backlog_or_reports_it_and_fails_no_call() {
                         .shards(1)
                         .into_child("readers")
                 } else {
-                    spec::<Reader>(shared).cluster_name("reader").into()
+                    spec::<Reader>(shared).cluster_name("reader")
                 };
                 supervise(node, child).await;
                 sleep(ms(500)).await;
