@@ -14,10 +14,10 @@ use tokio::time::sleep;
 use crate::actor::cell::AnyCell;
 use crate::actor::context::Continuation;
 use crate::actor::lifecycle::Core;
-use crate::drain::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::error::CallError;
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::proto::retry::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::remote::carrier::BoxFuture;
 use crate::routing::error::RefError;
 
