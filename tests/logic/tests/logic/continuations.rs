@@ -141,6 +141,34 @@ async fn an_endless_future_is_cut_off_in_time_for_terminate() {
     let config = node.spawn::<Config>(Steps::default()).await.unwrap();
     config.hang(false).unwrap();
     assert_eq!(node.drain(&config, secs(1)).await, ExitReason::Shutdown);
+    assert_eq!(count_dropped(&node), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_exit_counts_the_continuations_that_were_not_cancelled() {
+    for is_killed in [false, true] {
+        let node = Node::local().await.unwrap();
+        let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+        for cancels in [false, false, true] {
+            config.hang(cancels).unwrap();
+        }
+        config.version().await.unwrap();
+
+        let down = node.monitor(&config);
+        if is_killed {
+            node.kill(&config);
+        } else {
+            config.fail().unwrap();
+        }
+        down.await;
+        assert_eq!(count_dropped(&node), 2);
+    }
+}
+
+fn count_dropped(node: &Node) -> u64 {
+    let problems = node.problems();
+    let dropped = problems.iter().filter(|problem| problem.kind == "ContinuationDropped");
+    dropped.map(|problem| problem.count).sum()
 }
 
 #[tokio::test(start_paused = true)]
@@ -219,6 +247,23 @@ impl Asker {
     fn ping(&self) {}
 
     #[call]
+    async fn relay(&self, other: Ref<Self>) -> bool {
+        other.ping().await.is_ok()
+    }
+
+    #[call]
+    fn ask_through(&self, relay: Pid<Self>, other: Ref<Self>, cx: &mut Cx<Self>) {
+        let asking = async move {
+            sleep(ms(100)).await;
+            relay.relay(other).await
+        };
+        cx.then(asking, |asker, _, _| {
+            asker.0.lock().push(Ok(()));
+            Ok(())
+        });
+    }
+
+    #[call]
     fn ask(&self, other: Ref<Self>, cx: &mut Cx<Self>) {
         let asking = async move {
             sleep(ms(100)).await;
@@ -273,4 +318,19 @@ async fn a_continuation_does_not_wait_for_its_own_drained_actor() {
     asker.ask(node.get("asker")).await.unwrap();
     node.drain(&asker, secs(5)).await;
     assert_eq!(*answers.lock(), [Err(CallError::NoProc.into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_continuation_that_calls_back_through_a_relay_runs_after_the_timeout_or_is_counted() {
+    for (time, dropped) in [(secs(10), 0), (secs(2), 1)] {
+        let node = Node::local().await.unwrap();
+        let answers = Answers::default();
+        let relay = node.spawn::<Asker>(Answers::default()).await.unwrap();
+        let asker = node.spawn::<Asker>(Arc::clone(&answers)).name("asker").await.unwrap();
+        asker.ask_through(relay, node.get("asker")).await.unwrap();
+
+        node.drain(&asker, time).await;
+        assert_eq!(count_dropped(&node), dropped);
+        assert_eq!(answers.lock().len() as u64, 1 - dropped);
+    }
 }
