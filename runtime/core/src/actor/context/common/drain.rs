@@ -15,11 +15,10 @@ use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::diagnostics::activity::Activity;
 use crate::diagnostics::problems::Problem;
 use crate::drain::quiescence::Scope;
-use crate::drain::{
-    CheckDrained, DeferredReplies, DrainMarker, RECHECK_INTERVAL, recheck_until_exit,
-};
+use crate::drain::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
 use crate::hosting::handoff::Handoff;
 use crate::node::timers::{TimerAction, saturating_add};
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
