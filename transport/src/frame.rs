@@ -138,6 +138,7 @@ impl<'a> Envelopes<'a> {
         self.is_broken
     }
 
+    /// Reads a length, and returns that envelope and the bytes after it.
     fn split(&self) -> Option<(&'a [u8], &'a [u8])> {
         let mut length = 0;
         let mut rest = self.rest;
@@ -160,9 +161,11 @@ impl<'a> Iterator for Envelopes<'a> {
         if self.rest.is_empty() || self.is_broken {
             return None;
         }
-        let split = self.split();
-        self.is_broken = split.is_none();
-        let (envelope, rest) = split?;
+
+        let Some((envelope, rest)) = self.split() else {
+            self.is_broken = true;
+            return None;
+        };
         self.rest = rest;
         Some(envelope)
     }
@@ -191,6 +194,8 @@ impl Frames {
     pub(crate) async fn fill(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
         self.make_room();
         let count = from.read_buf(&mut self.bytes).await?;
+
+        // The read has filled the buffer, so the next one requests more.
         if self.bytes.len() == self.bytes.capacity() {
             self.read_bytes = READ_BYTES.min(4 * self.read_bytes);
         }
@@ -206,6 +211,7 @@ impl Frames {
         let Some(frame) = rest.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
             return Ok(None);
         };
+
         self.at += LENGTH_BYTES + length;
         parse(frame).map(Some)
     }
@@ -217,6 +223,7 @@ impl Frames {
         let Some(length) = announced_length(rest)? else {
             return Ok(None);
         };
+
         let received = rest.get(LENGTH_BYTES..).unwrap_or_default();
         if received.len() < HEADER_BYTES - LENGTH_BYTES {
             return Ok(None);
@@ -236,9 +243,11 @@ impl Frames {
     ) -> io::Result<usize> {
         self.bytes.clear();
         self.at = 0;
+
         let end = into.len() + missing;
         let limit = u64::try_from(missing + ahead).unwrap_or(u64::MAX);
         let count = from.take(limit).read_buf(into).await?;
+
         self.bytes.extend_from_slice(into.get(end..).unwrap_or_default());
         into.truncate(end);
         Ok(count)
@@ -250,6 +259,7 @@ impl Frames {
         self.bytes.copy_within(self.at.., 0);
         self.bytes.truncate(partial);
         self.at = 0;
+
         let frame_bytes = match announced_length(&self.bytes) {
             Ok(Some(length)) => LENGTH_BYTES + length,
             Ok(None) | Err(_) => 0,
@@ -257,6 +267,7 @@ impl Frames {
         if frame_bytes <= self.read_bytes {
             self.bytes.shrink_to(self.read_bytes);
         }
+
         // The capacity doubles, so that a frame costs memory only as its bytes arrive.
         let capacity = frame_bytes.min(2 * partial).max(self.read_bytes);
         self.bytes.reserve_exact(capacity.saturating_sub(partial).max(1));
@@ -268,6 +279,7 @@ fn parse(frame: &[u8]) -> Result<Frame<'_>, FrameError> {
     let Some(([s0, s1, s2, s3, kind], body)) = frame.split_first_chunk() else {
         return Err(FrameError::TooShort(frame.len()));
     };
+
     let is_packed = kind & PACKED != 0;
     let kind = FrameKind::of(kind & !PACKED).ok_or(FrameError::UnknownKind(*kind))?;
     let seq = u32::from_le_bytes([*s0, *s1, *s2, *s3]);
@@ -279,6 +291,7 @@ fn announced_length(bytes: &[u8]) -> Result<Option<usize>, FrameError> {
     let Some(length) = bytes.first_chunk() else {
         return Ok(None);
     };
+
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     if length < HEADER_BYTES - LENGTH_BYTES {
         return Err(FrameError::TooShort(length));

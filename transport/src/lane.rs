@@ -87,7 +87,8 @@ const STREAM_ENVELOPES_MIN: u32 = 8;
 
 impl Senders {
     fn add(&mut self, sender: LaneKey) {
-        self.has_several |= *self.sender.get_or_insert(sender) != sender;
+        let first = *self.sender.get_or_insert(sender);
+        self.has_several |= first != sender;
         self.envelopes += 1;
     }
 
@@ -175,9 +176,11 @@ impl Lane {
         frame::put_envelope(envelope, &mut buffer.bytes);
         buffer.senders.add(sender);
         buffer.casts.add(envelope.is_cast());
+
         if buffer.bytes.len() - start >= FRAME_BYTES_FULL {
             buffer.end_frame();
         }
+
         let must_wake = std::mem::take(&mut buffer.is_writer_idle);
         drop(buffer);
         if must_wake {
@@ -212,6 +215,7 @@ impl Lane {
             buffer.phase = Phase::Finishing;
         }
         drop(buffer);
+
         self.work.notify_one();
         self.room.notify_waiters();
     }
@@ -224,6 +228,7 @@ impl Lane {
         buffer.request_bytes = 0;
         buffer.open_frame = None;
         drop(buffer);
+
         self.work.notify_one();
         self.room.notify_waiters();
     }
@@ -247,6 +252,7 @@ impl Lane {
         if buffer.phase != Phase::Open || !buffer.bytes.is_empty() {
             return None;
         }
+
         let seq = buffer.seq;
         buffer.seq = seq.wrapping_add(1);
         Some(seq)
@@ -274,10 +280,12 @@ impl Lane {
         // Release the memory of a past burst. A busy lane, whose batches end a little above the soft limits, keeps the
         // capacity that it needs.
         batch.shrink_to(3 * LANE_BYTES_SOFT);
+
         let mut buffer = self.buffer.lock();
         if buffer.phase == Phase::Closed {
             return Some(Work::Stop);
         }
+
         if !buffer.bytes.is_empty() {
             buffer.end_frame();
             std::mem::swap(&mut buffer.bytes, batch);
@@ -285,10 +293,12 @@ impl Lane {
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
             let senders = std::mem::take(&mut buffer.senders);
             drop(buffer);
+
             self.meter.note_messages(senders.envelopes.into());
             self.room.notify_waiters();
             return Some(Work::Write { is_busy: senders.is_busy(), was_full });
         }
+
         if buffer.phase == Phase::Finishing {
             return Some(Work::Finish);
         }

@@ -234,6 +234,7 @@ impl Node {
             Some(node) if node != *self.name() => node,
             Some(_) | None => return Ok(self.own_pid(serial)),
         };
+
         let peer = match incarnation {
             Some(incarnation) => self.peer(&NodeInstance { node, incarnation }),
             None => match self.connected_peer(&node) {
@@ -266,6 +267,7 @@ impl Node {
         if !pid.is_local() {
             return Err(RegisterError::NotLocal(pid));
         }
+
         let cell = self.cell(pid.serial()).ok_or(RegisterError::NoProc)?;
         let register = || self.0.names.register(name, &pid);
         cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))?;
@@ -408,7 +410,11 @@ impl Node {
     /// Returns the cells that match `is_wanted`, oldest first. `is_wanted` must not take a lock.
     pub(crate) fn cells(&self, is_wanted: impl Fn(&dyn AnyCell) -> bool) -> Vec<Arc<dyn AnyCell>> {
         let mut cells = Vec::new();
-        self.each_cell(|cell| cells.extend(is_wanted(&**cell).then(|| Arc::clone(cell))));
+        self.each_cell(|cell| {
+            if is_wanted(&**cell) {
+                cells.push(Arc::clone(cell));
+            }
+        });
         cells.sort_unstable_by_key(|cell| cell.core().pid().serial());
         cells
     }
@@ -490,6 +496,7 @@ impl Node {
             return;
         }
         let Some(cell) = self.cell(own.serial()) else { return };
+
         // Update both records under the lock of the bonds, because another thread may remove them.
         let _ = cell.core().with_bonds(|bonds| {
             other.home().bond(own.serial());

@@ -48,11 +48,18 @@ impl Bulk {
     }
 
     /// Whether a refusable message with this key would be refused, whatever its size.
+    #[inline]
     pub(super) fn refuses(&self, key: u64) -> bool {
+        self.has_streams.load(Ordering::Acquire) && self.stream_refuses(key)
+    }
+
+    #[inline(never)]
+    fn stream_refuses(&self, key: u64) -> bool {
         // A closed lane will never have room, so there is nothing to wait for: `push` reports the close.
-        if !self.has_streams.load(Ordering::Acquire) || self.closed.load(Ordering::Acquire) {
+        if self.closed.load(Ordering::Acquire) {
             return false;
         }
+
         let mut outgoing = self.outgoing.lock();
         outgoing.has(key) && outgoing.refuses(key)
     }
@@ -70,6 +77,7 @@ impl Bulk {
         if bytes > MESSAGE_BYTES_MAX {
             return Err(AppendError::TooLarge);
         }
+
         let mut outgoing = self.outgoing.lock();
         if self.is_frozen.load(Ordering::Acquire) {
             return Err(AppendError::Idle);
@@ -83,6 +91,7 @@ impl Bulk {
         if urgency == Urgency::Refusable && outgoing.refuses(key) {
             return Err(AppendError::Overloaded);
         }
+
         let queued = outgoing.bytes() + bytes;
         if (bytes > ENVELOPE_BYTES_MAX || message.is_reply()) && queued > BULK_BYTES_HARD {
             return Err(AppendError::Overloaded);
@@ -91,6 +100,7 @@ impl Bulk {
         if too_many_unconfirmed || queued > BULK_BYTES_HARD + LANE_BYTES_HARD {
             return Err(AppendError::Overflowed);
         }
+
         // Every message needs `after`, not only the first of a stream: another task with this key may have started the
         // stream while this task was appending to the user lane.
         let after = After { lane: lane_index, frames: lane.frames_so_far() };
@@ -104,11 +114,13 @@ impl Bulk {
         if !self.has_streams.load(Ordering::Acquire) {
             return None;
         }
+
         let mut outgoing = self.outgoing.lock();
         let refused = outgoing.refused();
         let piece = outgoing.next_piece();
         let has_room = outgoing.refused() < refused;
         drop(outgoing);
+
         if has_room {
             self.room.notify_waiters();
         }
@@ -152,6 +164,7 @@ impl Bulk {
         let was_full = outgoing.is_full();
         let is_known = outgoing.on_delivered(message);
         self.has_streams.store(!outgoing.is_empty(), Ordering::Release);
+
         if was_full && !outgoing.is_full() {
             self.room.notify_waiters();
         }
@@ -177,6 +190,7 @@ impl Bulk {
         if !self.outgoing.lock().has_refused(key) {
             return;
         }
+
         // If the lane is full again, `refuses` records the refusal again; otherwise nobody would notify this waiter.
         let is_refused = || self.outgoing.lock().refuses(key);
         until(&self.room, || self.closed.load(Ordering::Acquire) || !is_refused()).await;

@@ -26,6 +26,8 @@ const THREAD_YIELD_BYTES: usize = 256 << 10;
 /// would stall the other tasks and the sockets of the reader's thread.
 const BLOCKING_DECODE_BYTES: usize = 4 << 20;
 
+const NOT_STARTED: &str = "internal error: a connection was read before its session had started";
+
 /// The reader's next step after it has handled buffered frames.
 enum Next {
     /// Read more frames.
@@ -85,6 +87,7 @@ impl<R: Receiver> Reader<R> {
             if self.session.lane_kind(lane) == LaneKind::Control {
                 self.session.handle(Input::Heard);
             }
+
             match self.deliver_all(&mut state, &mut from).await {
                 Ok(ControlFlow::Break(())) => return,
                 Ok(ControlFlow::Continue(())) => {}
@@ -122,6 +125,7 @@ impl<R: Receiver> Reader<R> {
                 Some(delivery) => deliver_some(&delivery, self.lane, state)?,
                 None => Next::End,
             };
+
             match next {
                 Next::Whole(whole) => self.deliver_whole(whole).await?,
                 Next::Part { message } => {
@@ -141,6 +145,7 @@ impl<R: Receiver> Reader<R> {
                 Next::Frames => return Ok(ControlFlow::Continue(())),
                 Next::End => return Ok(ControlFlow::Break(())),
             }
+
             if state.bytes_since_task_yield >= TASK_YIELD_BYTES {
                 state.bytes_since_task_yield = 0;
                 tokio::task::yield_now().await;
@@ -164,15 +169,19 @@ impl<R: Receiver> Reader<R> {
             self.session.delivered(after.lane, after.frames).await;
         }
         self.session.allowed_to_deliver().await;
+
         let message = whole.message;
         let delivery = Weak::clone(&self.delivery);
-        let deliver =
-            move || delivery.upgrade().map_or(Ok(()), |delivery| delivery.deliver(whole.bytes));
+        let deliver = move || match delivery.upgrade() {
+            Some(delivery) => delivery.deliver(whole.bytes),
+            None => Ok(()),
+        };
         if bytes < BLOCKING_DECODE_BYTES {
             deliver()?;
         } else {
             self.blocking_pool.run(deliver).await.map_err(|error| error.to_string())??;
         }
+
         self.session.confirmations.add(message, bytes);
         Ok(())
     }
@@ -186,11 +195,10 @@ fn deliver_some<R: Receiver>(
 ) -> Result<Next, String> {
     let session = &*delivery.session;
     let lane_kind = session.lane_kind(lane);
-    let receiver = delivery
-        .receiver
-        .get()
-        .ok_or("internal error: a connection was read before its session had started")?;
-    let mut receive = (lane_kind == LaneKind::User).then(|| receiver.batch());
+    let receiver = delivery.receiver.get().ok_or(NOT_STARTED)?;
+    // Only user lanes may carry envelopes.
+    let mut receive = if lane_kind == LaneKind::User { Some(receiver.batch()) } else { None };
+
     while let Some(frame) = state.frames.next().map_err(|error| error.to_string())? {
         check(session, &mut state.sequence, &frame)?;
         let body = if frame.is_packed {
@@ -200,6 +208,7 @@ fn deliver_some<R: Receiver>(
             frame.body
         };
         state.bytes_since_task_yield += HEADER_BYTES + body.len();
+
         match (frame.kind, &mut receive) {
             (FrameKind::Envelopes, Some(receive)) => {
                 let mut envelopes = Envelopes::new(body);
@@ -246,11 +255,13 @@ fn deliver_some<R: Receiver>(
                 ));
             }
         }
+
         session.note_delivered(lane);
         if state.bytes_since_task_yield >= TASK_YIELD_BYTES {
             return Ok(Next::Yield);
         }
     }
+
     if lane_kind == LaneKind::Bulk { begin_part(session, state) } else { Ok(Next::Frames) }
 }
 
@@ -276,15 +287,18 @@ fn begin_part(session: &Session, state: &mut ReadState) -> Result<Next, String> 
     if frame.kind != FrameKind::Fragment || frame.is_packed {
         return Ok(Next::Frames);
     }
+
     // A head that does not decode may be incomplete.
     let Ok((head, part)) = postcard::take_from_bytes::<Fragment>(frame.body) else {
         return Ok(Next::Frames);
     };
+
     check(session, &mut state.sequence, &frame)?;
     let part_bytes = part.len() + missing;
     state.incoming.begin_part(head, part_bytes).map_err(|error| error.to_string())?;
     let whole = state.incoming.take_bytes(head.message, part);
     debug_assert!(whole.is_none(), "a part of it is missing");
+
     state.bytes_since_task_yield += part_bytes;
     state.bytes_since_thread_yield += part_bytes;
     Ok(Next::Part { message: head.message })
@@ -298,7 +312,9 @@ impl ReadState {
         message: u32,
     ) -> io::Result<usize> {
         let mut read = 0;
-        while let Some((bytes, missing)) = self.incoming.room(message).filter(|room| room.1 > 0) {
+        while let Some((bytes, missing)) = self.incoming.room(message)
+            && missing > 0
+        {
             match self.frames.fill_into(from, bytes, missing, READ_AHEAD_BYTES).await? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 more => read += more,
@@ -311,10 +327,7 @@ impl ReadState {
 impl<R: Receiver> Delivery<R> {
     /// Hands a complete message to the runtime, which decodes it.
     fn deliver(&self, envelope: Vec<u8>) -> Result<(), String> {
-        let receiver = self
-            .receiver
-            .get()
-            .ok_or("internal error: a connection was read before its session had started")?;
+        let receiver = self.receiver.get().ok_or(NOT_STARTED)?;
         receiver.one(envelope).map_err(|violation| violation.to_string())
     }
 }
@@ -355,6 +368,7 @@ fn on_goodbye(session: &Session, lane: u8, body: &[u8]) -> Result<Next, String> 
     session.flush_confirmations();
     session.acknowledge();
     session.handle(Input::GoodbyeHeard { lane, goodbye });
+
     // The peer's last acknowledgements follow its goodbye on the control lane.
     Ok(if session.lane_kind(lane) == LaneKind::Control { Next::Yield } else { Next::End })
 }

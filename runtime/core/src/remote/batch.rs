@@ -75,16 +75,18 @@ impl Batch<'_> {
         let mut run = CastRun::default();
         // Casts, calls and replies bypass the admission of envelopes.
         let admits_all = self.session.node().only_callee().get().is_none();
+
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
             let (check, envelope) = Check::split(envelope);
-            let Some((to, method, payload)) = wire::split_cast(envelope).filter(|_| admits_all)
-            else {
-                self.deliver_run(&mut run);
-                if admits_all {
-                    return self.deliver_admitted(check, envelope);
-                }
+            if !admits_all {
                 return self.deliver_one(check, envelope);
+            }
+            let Some((to, method, payload)) = wire::split_cast(envelope) else {
+                // This envelope must not overtake the casts before it.
+                self.deliver_run(&mut run);
+                return self.deliver_admitted(check, envelope);
             };
+
             self.wakes.stop_batching();
             if to != run.to || run.casts.len() >= RUN_CASTS_MAX {
                 self.deliver_run(&mut run);
@@ -93,6 +95,8 @@ impl Batch<'_> {
             run.casts.push(Cast { key: self.session.method(method)?, check, payload });
             Ok(())
         });
+
+        // The casts before an invalid envelope are delivered too.
         self.deliver_run(&mut run);
         outcome
     }
@@ -131,12 +135,14 @@ impl Batch<'_> {
     #[inline(never)]
     fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
-        if !matches!(
+        let is_answer = matches!(
             header,
             Header::Reply { .. } | Header::ReplyError { .. } | Header::Spawned { .. }
-        ) {
+        );
+        if !is_answer {
             self.wakes.stop_batching();
         }
+
         let Some(context) = header.context() else {
             if !check.0.is_empty() && !header.has_trace() {
                 return Err(ProtocolViolation(
@@ -146,7 +152,9 @@ impl Batch<'_> {
             }
             return self.session.on_header(header, check, tail, &mut self.wakes);
         };
-        let _delivers = trace::is_continued().then(|| trace::deliver(context));
+
+        // The first header was a trace context, and the message's own header follows it.
+        let _traced = if trace::is_continued() { Some(trace::deliver(context)) } else { None };
         let (header, tail) = split(tail)?;
         if !header.has_trace() {
             return Err(ProtocolViolation(

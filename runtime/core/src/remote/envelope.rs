@@ -62,7 +62,10 @@ impl Envelope {
     #[must_use]
     #[inline]
     pub fn len(&self) -> usize {
-        self.copied.len() + self.shared.as_ref().map_or(0, |shared| shared.bytes.len())
+        match &self.shared {
+            Some(shared) => self.copied.len() + shared.bytes.len(),
+            None => self.copied.len(),
+        }
     }
 
     /// Whether the envelope is empty.
@@ -141,19 +144,23 @@ impl Envelope {
     /// the end.
     #[must_use]
     pub fn range(&self, range: Range<usize>) -> [&[u8]; 3] {
-        let (at, shared) = match &self.shared {
-            Some(Shared { at, bytes }) => (*at, &bytes[..]),
-            None => (self.copied.len(), &[][..]),
+        let mut parts: [&[u8]; 3] = match &self.shared {
+            Some(shared) => {
+                let (before, after) = self.copied.split_at(shared.at);
+                [before, &shared.bytes, after]
+            }
+            None => [&self.copied, &[], &[]],
         };
-        let (before, after) = self.copied.split_at(at);
-        let mut begins = 0;
-        [before, shared, after].map(|part| {
-            let within = |place: usize| place.saturating_sub(begins).min(part.len());
-            let start = within(range.start);
-            let end = within(range.end);
-            begins += part.len();
-            part.get(start..end).unwrap_or_default()
-        })
+
+        // Cut each part down to its overlap with the range.
+        let mut offset = 0;
+        for part in &mut parts {
+            let start = range.start.saturating_sub(offset).min(part.len());
+            let end = range.end.saturating_sub(offset).min(part.len());
+            offset += part.len();
+            *part = part.get(start..end).unwrap_or_default();
+        }
+        parts
     }
 
     /// Records why a value could not be encoded, and converts the reason to a postcard error.
@@ -166,7 +173,10 @@ impl Envelope {
     /// Returns the recorded reason why encoding failed, or else the text of `error`.
     #[cold]
     pub(crate) fn take_refusal(&mut self, error: &postcard::Error) -> String {
-        self.refusal.take().map_or_else(|| error.to_string(), String::from)
+        match self.refusal.take() {
+            Some(refusal) => refusal.into(),
+            None => error.to_string(),
+        }
     }
 
     /// Takes the contents, and leaves this envelope empty.
@@ -175,6 +185,7 @@ impl Envelope {
         if self.shared.is_none() || self.copied.len() >= MOVED_BYTES_MIN {
             return std::mem::take(self);
         }
+
         let copied = self.copied.as_slice().to_vec();
         self.copied.clear();
         Self { copied, shared: self.shared.take(), refusal: None, ..*self }
@@ -205,6 +216,7 @@ impl From<Envelope> for Vec<u8> {
         if envelope.shared.is_none() {
             return envelope.copied;
         }
+
         let mut bytes = Self::with_capacity(envelope.len());
         envelope.copy_to(&mut bytes);
         bytes

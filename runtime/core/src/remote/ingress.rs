@@ -1,5 +1,8 @@
 //! The receiving side of the transport interface: sessions and envelopes from other nodes.
 
+mod signals;
+mod spawns;
+
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -7,35 +10,27 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use crate::bond::signal::Signal;
-use crate::error::{CallError, SpawnError};
+use crate::error::CallError;
 use crate::function::error::RunError;
 use crate::function::registered;
 use crate::identity::NodeInstance;
 use crate::life::arrival::Cast;
 use crate::life::cell::AnyCell;
-use crate::life::spawn::Options;
-use crate::life::spawn::encoded::start_encoded;
-use crate::life::spawn::names::SpawnNames;
-use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
 use crate::message::call::Failed;
 use crate::message::reply::RemoteCall;
 use crate::node::Node;
-use crate::node::phases::Phase;
 use crate::node::problems::Problem;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
-use crate::proto::supervision::Shutdown;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
-use crate::remote::limits::is_too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, Session};
-use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef, SpawnRequest};
+use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef};
 use crate::routing::returns::ReturnAddress;
 use crate::supervisor::report_drained;
 
@@ -122,11 +117,16 @@ impl Ingress {
         if !schemas.is_supported {
             return Err(self.refuse_old_release(&info.peer));
         }
+
         let peer = self.node.peer(&info.peer);
         let session = Session::new(outlet, schemas);
         self.node.session_up(&peer, info.hidden, session);
-        let open = Mutex::new(true);
-        Ok(SessionIngress { node: self.node.clone(), peer, hidden: info.hidden, open })
+        Ok(SessionIngress {
+            node: self.node.clone(),
+            peer,
+            hidden: info.hidden,
+            is_open: Mutex::new(true),
+        })
     }
 
     /// Reports the problem. The transport logs the returned error, and passes it to the callers of `connect`.
@@ -148,7 +148,7 @@ pub struct SessionIngress {
     node: Node,
     peer: Arc<Peer>,
     hidden: bool,
-    open: Mutex<bool>,
+    is_open: Mutex<bool>,
 }
 
 impl SessionIngress {
@@ -170,6 +170,7 @@ impl SessionIngress {
     #[doc(hidden)]
     pub fn fill(&self, lane: u8) {
         self.peer.change_route(|route| route.fill(lane));
+
         // A shutdown waits for the queue to shrink.
         if self.node.is_leaving() {
             self.node.state_waiters().wake();
@@ -179,35 +180,43 @@ impl SessionIngress {
     /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
     /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
     pub fn down(&self, reason: DownReason) {
-        if std::mem::take(&mut *self.open.lock()) {
+        let was_open = std::mem::take(&mut *self.is_open.lock());
+        if was_open {
             self.node.session_down(&self.peer, self.hidden, reason);
         }
     }
 
+    /// Delivers consecutive casts to one receiver. `cell` is `None` if that actor does not exist.
     pub(super) fn on_casts(
         &self,
         to: ReceiverKey,
         cell: Option<&Arc<dyn AnyCell>>,
         casts: &[Cast<'_>],
     ) {
-        match cell {
-            Some(cell) => {
-                let verdict = cell.deliver_casts(self.source(), to, casts);
-                self.peer.on_verdict(&self.node, &**cell, verdict);
+        let Some(cell) = cell else { return self.report_casts_without_actor(to, casts) };
+
+        let verdict = cell.deliver_casts(self.source(), to, casts);
+        self.peer.on_verdict(&self.node, &**cell, verdict);
+    }
+
+    fn report_casts_without_actor(&self, to: ReceiverKey, casts: &[Cast<'_>]) {
+        for same_method in casts.chunk_by(|one, next| one.key == next.key) {
+            if let Some(Cast { key, .. }) = same_method.first() {
+                self.peer.report_casts_without_actor(&self.node, *key, same_method.len() as u64);
             }
-            None => {
-                for same in casts.chunk_by(|one, next| one.key == next.key) {
-                    if let Some(Cast { key, .. }) = same.first() {
-                        self.peer.report_casts_without_actor(&self.node, *key, same.len() as u64);
-                    }
-                }
-                let node = self.node.name();
-                let to = to.0;
-                tracing::trace!(%node, to, "casts from another node: no such actor");
-            }
+        }
+        tracing::trace!(node = %self.node.name(), to = to.0, "casts from another node: no such actor");
+    }
+
+    /// Returns `false` if this node admits only calls to one actor, and has refused the envelope.
+    fn admit(&self, header: &Header) -> bool {
+        match self.node.only_callee().get() {
+            Some(callee) => admit(self.source(), callee, header),
+            None => true,
         }
     }
 
+    /// Dispatches an envelope of any kind. `tail` holds the bytes after its header.
     pub(super) fn on_header(
         &self,
         header: Header,
@@ -215,9 +224,10 @@ impl SessionIngress {
         tail: &[u8],
         wakes: &mut WakeBatch<'_>,
     ) -> Result<(), ProtocolViolation> {
-        if self.node.only_callee().get().is_some_and(|it| !admit(self.source(), it, &header)) {
+        if !self.admit(&header) {
             return Ok(());
         }
+
         match header {
             Header::Cast { to, method } => {
                 let cast = [Cast { key: self.method(method)?, check, payload: tail }];
@@ -247,8 +257,10 @@ impl SessionIngress {
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::ChildName { name, change } => self.peer.on_child_name(&self.node, name, change),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
+
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
+
             Header::Reply { call } => wakes.add(self.answer(call, Ok(tail))),
             Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
             Header::HandlerError { call, error } => {
@@ -256,6 +268,7 @@ impl SessionIngress {
             }
             Header::Cancel { call } => self.on_cancel(call),
             Header::Pull { stream, call } => self.on_pull(stream, call),
+
             Header::Spawn(request) => self.on_spawn(*request, None, check, tail),
             Header::SpawnChild(request, time) => self.on_spawn(*request, Some(time), check, tail),
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
@@ -266,12 +279,14 @@ impl SessionIngress {
                 spawner => wakes.add(spawner),
             },
             Header::SpawnFailed { call, error } => wakes.add(self.on_spawned(call, Err(error))),
+
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
             Header::Run(request) => registered::on_run(self.source(), request, check, tail),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
             Header::Stopping { has_actors } => self.node.on_stopping(&self.peer, has_actors),
             Header::Leaving => self.node.on_leaving(&self.peer),
             Header::Drained { from, to } => self.on_drained(from, to),
+
             Header::Link { .. }
             | Header::Unlink { .. }
             | Header::UnlinkAck { .. }
@@ -282,6 +297,7 @@ impl SessionIngress {
             | Header::Monitor { .. }
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
+
             // `Batch` has already unwrapped these.
             Header::Traced(_) | Header::TracedWide(_) | Header::TracedFlagged { .. } => {}
             Header::Checked => return Err(missing_fingerprint()),
@@ -290,7 +306,7 @@ impl SessionIngress {
     }
 
     fn on_drained(&self, child: u64, parent: u64) {
-        report_drained(&self.node.own_pid(parent), AnyPid::new(Arc::clone(&self.peer), child));
+        report_drained(&self.node.own_pid(parent), self.remote_pid(child));
     }
 
     fn on_cancel(&self, call: CallRef) {
@@ -303,26 +319,31 @@ impl SessionIngress {
     }
 
     fn on_pause(&self, key: ReceiverKey) -> Result<(), ProtocolViolation> {
-        let why = "the peer applied backpressure for too many receivers at once";
-        self.peer.pauses.pause(key).then_some(()).ok_or_else(|| ProtocolViolation(why.to_owned()))
+        if !self.peer.pauses.pause(key) {
+            let why = "the peer applied backpressure for too many receivers at once";
+            return Err(ProtocolViolation(why.to_owned()));
+        }
+        Ok(())
     }
 
     fn on_parent_exit(&self, serial: u64, reason: ExitReason, call: CallRef) {
-        let parent = AnyPid::new(Arc::clone(&self.peer), serial);
-        self.node.on_parent_exited(&parent, &reason.bounded(), call);
+        self.node.on_parent_exited(&self.remote_pid(serial), &reason.bounded(), call);
     }
 
     #[inline]
     pub(super) fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, deadline_ms: u32) {
-        let Some(cell) = self.node.cell(to).filter(|cell| self.node.accepts_calls(cell)) else {
-            return self.node.refuse_call(&self.peer, to, call);
+        let cell = match self.node.cell(to) {
+            Some(cell) if self.node.accepts_calls(&cell) => cell,
+            Some(_) | None => return self.node.refuse_call(&self.peer, to, call),
         };
+
         let time_left = Duration::from_millis(deadline_ms.into());
         let back = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
         let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
         self.peer.on_verdict(&self.node, &*cell, verdict);
     }
 
+    /// Delivers a cast that was sent through a `Ref`, or returns it to its sender if the actor cannot take it.
     fn on_routed_cast(&self, to: u64, cast: Cast<'_>, back: ReturnAddress) {
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
@@ -341,104 +362,6 @@ impl SessionIngress {
         key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
     }
 
-    /// Logs a signal from a hidden node. Such a node is usually an operator's shell, whose actions should leave a trace.
-    fn log_operator(&self, signal: &str, to: u64) {
-        if self.hidden {
-            let peer = &self.peer.instance().node;
-            let pid = self.node.own_pid(to);
-            tracing::info!(node = %self.node.name(), %peer, %signal, %pid, "a hidden node has sent a signal to an actor");
-        }
-    }
-
-    fn note_exit_signal(&self, from: u64, to: u64, reason: &ExitReason, is_linked: bool) {
-        if is_linked {
-            self.ended(from, reason);
-        } else {
-            self.log_operator("exit", to);
-        }
-    }
-
-    fn on_signal(&self, header: Header) {
-        let remote = |serial| AnyPid::new(Arc::clone(&self.peer), serial);
-        let (to, signal) = match header {
-            Header::Link { from, to } => (to, Signal::Link { from: remote(from) }),
-            Header::Unlink { from, to, unlink } => {
-                (to, Signal::Unlink { from: remote(from), unlink })
-            }
-            Header::UnlinkAck { from, to, unlink } => {
-                (to, Signal::UnlinkAck { from: remote(from), unlink })
-            }
-            Header::Exit { from, to, reason, linked } => {
-                self.note_exit_signal(from, to, &reason, linked);
-                (to, Signal::Exit { from: remote(from), reason: reason.bounded(), linked })
-            }
-            Header::Stop { to, reason } => {
-                self.log_operator("stop", to);
-                (to, Signal::Stop { reason: reason.bounded() })
-            }
-            Header::Drain { to, reason } => (to, Signal::Drain { reason: reason.bounded() }),
-            Header::Kill { to } => {
-                self.log_operator("kill", to);
-                (to, Signal::Kill)
-            }
-            Header::Monitor { watcher, monitor, to } => {
-                (to, Signal::Monitor { watcher: remote(watcher), monitor })
-            }
-            Header::Demonitor { watcher, monitor, to } => {
-                (to, Signal::Demonitor { watcher: remote(watcher), monitor })
-            }
-            Header::Down { watcher, monitor, from, reason } => {
-                self.ended(from, &reason);
-                (watcher, Signal::Down { monitor, target: remote(from), reason: reason.bounded() })
-            }
-            Header::Cast { .. }
-            | Header::CastNamed { .. }
-            | Header::Call { .. }
-            | Header::Reply { .. }
-            | Header::ReplyError { .. }
-            | Header::Spawn(_)
-            | Header::SpawnChild(..)
-            | Header::ParentExited { .. }
-            | Header::AwaitExit { .. }
-            | Header::AwaitStart { .. }
-            | Header::AwaitChildren { .. }
-            | Header::SkipChildren { .. }
-            | Header::ChildRemoved { .. }
-            | Header::ChildName { .. }
-            | Header::Spawned { .. }
-            | Header::SpawnFailed { .. }
-            | Header::WhereIs { .. }
-            | Header::Run(_)
-            | Header::RunFailed { .. }
-            | Header::Pause { .. }
-            | Header::Resume { .. }
-            | Header::Drained { .. }
-            | Header::Leaving
-            | Header::Checked
-            | Header::RoutedCast { .. }
-            | Header::Returned { .. }
-            | Header::Flush { .. }
-            | Header::Farewell { .. }
-            | Header::Stopping { .. }
-            | Header::Cancel { .. }
-            | Header::Pull { .. }
-            | Header::HandlerError { .. }
-            | Header::Traced(_)
-            | Header::TracedFlagged { .. }
-            | Header::TracedWide(_) => return,
-        };
-        self.node.signal(&self.node.own_pid(to), signal);
-    }
-
-    /// Tells the followers that the other node has reported the exit of one of its actors.
-    fn ended(&self, serial: u64, reason: &ExitReason) {
-        if is_too_many_bonds(reason) {
-            return;
-        }
-        let pid = AnyPid::new(Arc::clone(&self.peer), serial);
-        self.node.notify_followers(|follower| follower.on_end(&pid));
-    }
-
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
     #[inline]
     pub(super) fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
@@ -449,6 +372,7 @@ impl SessionIngress {
             }
             return None;
         };
+
         match answer {
             Ok(reply) => slot.fill(self.source(), Ok(reply)),
             Err(failed) => slot.fail(self.source(), failed),
@@ -469,69 +393,16 @@ impl SessionIngress {
         Source { node: &self.node, from: &self.peer }
     }
 
-    /// Returns the spawner's waker if it is still to be woken.
-    fn on_spawned(&self, call: CallRef, outcome: Result<u64, SpawnError>) -> Option<Waker> {
-        if let Some(slot) = self.peer.take_slot(call) {
-            return slot.spawned(self.source(), outcome);
-        }
-        if let Ok(serial) = outcome {
-            // The requester gave up and does not know the child, so the child is killed.
-            self.node.signal(&AnyPid::new(Arc::clone(&self.peer), serial), Signal::Kill);
-        }
-        None
-    }
-
-    fn on_spawn(
-        &self,
-        request: SpawnRequest,
-        shutdown: Option<Shutdown>,
-        check: Check<'_>,
-        args: &[u8],
-    ) {
-        let parent = request.parent.map(|serial| AnyPid::new(Arc::clone(&self.peer), serial));
-        let options = Options {
-            parent,
-            link: request.link,
-            shutdown,
-            monitor: request.monitor,
-            names: SpawnNames::decode((request.name, request.group)),
-            timeout: Duration::from_millis(request.timeout_ms.into()),
-            ..Options::default()
-        };
-        let peer = &self.peer.instance().node;
-        let asker = Arc::clone(&self.peer);
-        let session = self.node.hold(peer);
-        let permit = self.peer.permit();
-        let has_room = permit.is_some();
-        let permit = permit.unwrap_or_default();
-        let asker = RemoteSpawner { peer: asker, call: request.call, _session: session, permit };
-        let answer = Answer::Remote(Box::new(asker));
-        let spawn_reply = SpawnReply { options: options.into(), answer };
-        // Any peer may learn that a type does not exist, even one that may not spawn.
-        if self.node.types().has(&request.type_name)
-            && !self.node.allows_spawn(peer, &request.type_name)
-        {
-            return spawn_reply.fail(SpawnError::NotAllowed(self.node.name().clone()));
-        }
-        // A supervisor places its child on another node instead.
-        if self.node.is_past_requests(Phase::Refuse)
-            || (shutdown.is_some() && self.node.is_leaving())
-        {
-            return spawn_reply.fail(SpawnError::ShuttingDown);
-        }
-        if !has_room {
-            self.peer.note_over_limit(&self.node, "actors");
-            return spawn_reply.fail(SpawnError::Overloaded);
-        }
-        let args = Cast { key: request.args, check, payload: args };
-        start_encoded(self.source(), &request.type_name, args, spawn_reply);
-    }
-
     fn on_where_is(&self, call: CallRef, name: &str) {
         let found = self.node.whereis(name).map(|pid| pid.serial());
         let mut payload = |out: &mut Envelope| wire::append(&found, out.end());
         let header = Header::Reply { call };
         let _ = self.peer.answer(LaneKey::of_sender(), &header, &mut payload);
+    }
+
+    /// The pid of the other node's actor with this serial.
+    fn remote_pid(&self, serial: u64) -> AnyPid {
+        AnyPid::new(Arc::clone(&self.peer), serial)
     }
 
     fn named(&self, name: &str) -> Option<Arc<dyn AnyCell>> {

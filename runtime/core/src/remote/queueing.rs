@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::error::{CallError, CastError};
+use crate::node::Node;
 use crate::node::problems::Loss;
 use crate::panics::wake;
 use crate::remote::carrier::{LaneKey, OutletError};
@@ -61,26 +62,32 @@ impl Peer {
                 State::Connecting(_) | State::Up(_) | State::Holding(_) => {}
             }
 
-            let mut busy_lane = None;
-            if let Some(session) = route.direct(options.lane) {
-                let sent = Accepted { epoch: session.epoch, is_queued: false };
-                match session.send_entry(&entry, options.class) {
-                    Ok(()) => return Ok(sent),
-                    Err(OutletError::Closed) if options.makes_bond() => return Ok(sent),
-                    Err(OutletError::Busy { lane }) => busy_lane = Some(lane),
-                    Err(OutletError::Idle) => route.state = State::Holding(Arc::clone(session)),
-                    Err(error) => return Err(CastError::from_outlet(error, peer)),
-                }
-            }
-
-            if !route.keep(entry) {
-                return Err(CastError::Overloaded);
-            }
-            if let Some(lane) = busy_lane {
-                route.queue.wait_for(lane, options.lane);
-            }
-            Ok(Accepted { epoch: self.epoch(), is_queued: true })
+            self.send_or_queue(route, entry)
         })
+    }
+
+    /// Offers an envelope to the session once more, under the route's lock, and queues it if it still has to wait.
+    fn send_or_queue(&self, route: &mut Route, entry: Entry) -> Result<Accepted, CastError> {
+        let options = entry.options;
+        let mut busy_lane = None;
+        if let Some(session) = route.direct(options.lane) {
+            let sent = Accepted { epoch: session.epoch, is_queued: false };
+            match session.send_entry(&entry, options.class) {
+                Ok(()) => return Ok(sent),
+                Err(OutletError::Closed) if options.makes_bond() => return Ok(sent),
+                Err(OutletError::Busy { lane }) => busy_lane = Some(lane),
+                Err(OutletError::Idle) => route.state = State::Holding(Arc::clone(session)),
+                Err(error) => return Err(CastError::from_outlet(error, &self.instance().node)),
+            }
+        }
+
+        if !route.keep(entry) {
+            return Err(CastError::Overloaded);
+        }
+        if let Some(lane) = busy_lane {
+            route.queue.wait_for(lane, options.lane);
+        }
+        Ok(Accepted { epoch: self.epoch(), is_queued: true })
     }
 
     /// Handles the session accepting envelopes again, and first sends the queued ones.
@@ -160,18 +167,11 @@ impl Peer {
 
     fn perform(self: &Arc<Self>, deferred: Vec<Deferred>) {
         let Some(node) = self.owner() else { return };
-        let fail = |call, error| {
-            let Some(slot) = self.take_slot(call) else { return };
-            if let Some(caller) = slot.fill(Source { node: &node, from: self }, Err(error)) {
-                wake(caller);
-            }
-        };
-
         for work in deferred {
             match work {
-                Deferred::Refuse(call) => fail(call, CallError::Overloaded),
+                Deferred::Refuse(call) => self.fail_unsent(&node, call, CallError::Overloaded),
                 Deferred::Unreadable(Class::Request { call, .. }) => {
-                    fail(call, CallError::BadMessage(refusal(self).to_string()));
+                    self.fail_unsent(&node, call, CallError::BadMessage(refusal(self).to_string()));
                 }
                 Deferred::Unreadable(_) => {
                     let peer = self.instance().node.as_str();
@@ -179,6 +179,13 @@ impl Peer {
                 }
                 Deferred::Close(stream) => self.sources.close(stream),
             }
+        }
+    }
+
+    fn fail_unsent(self: &Arc<Self>, node: &Node, call: CallRef, error: CallError) {
+        let Some(slot) = self.take_slot(call) else { return };
+        if let Some(caller) = slot.fill(Source { node, from: self }, Err(error)) {
+            wake(caller);
         }
     }
 }

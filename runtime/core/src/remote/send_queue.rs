@@ -50,6 +50,7 @@ pub(super) struct SendQueue {
     ranked: OrdMap<Rank, LaneKey>,
     /// For each lane, about how many bytes each waiting sender has had.
     served: OrdMap<u8, u64>,
+    /// How many entries were added since the queue was last empty. It numbers them.
     pushed: u64,
     casts_len: usize,
     cast_bytes: usize,
@@ -61,12 +62,14 @@ pub(super) struct SendQueue {
     pub(super) latest_wait: Duration,
 }
 
+/// The key of an entry. Entries are sorted by sender, and then by arrival.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
     sender: u64,
     number: u64,
 }
 
+/// A queued envelope.
 pub(super) struct Entry {
     pub(super) options: SendOptions,
     pub(super) envelope: Bytes,
@@ -75,6 +78,7 @@ pub(super) struct Entry {
     pub(super) has_reserved_ref: bool,
 }
 
+/// What one sender has in the queue.
 #[derive(Default)]
 struct Sender {
     len: usize,
@@ -117,8 +121,10 @@ impl SendQueue {
                 self.is_empty() || self.forced_bytes + entry.weight() <= FORCED_BYTES_MAX
             }
             Class::Request { .. } | Class::Batch { .. } => {
-                let sender = self.senders.get(&entry.options.lane.0);
-                let own_bytes = sender.map_or(0, |sender| sender.request_bytes);
+                let own_bytes = match self.senders.get(&entry.options.lane.0) {
+                    Some(sender) => sender.request_bytes,
+                    None => 0,
+                };
                 self.request_bytes + own_bytes < REQUEST_BYTES_MAX
             }
         }
@@ -174,6 +180,7 @@ impl SendQueue {
             }
             self.senders.remove(&position.sender);
         }
+        // An empty queue ends the overload, so `missed` and `served` are forgotten.
         if self.is_empty() {
             *self = Self::default();
         }
@@ -185,7 +192,8 @@ impl SendQueue {
     /// Lets a sender's first envelope wait for a lane.
     pub(super) fn wait_for(&mut self, lane: u8, key: LaneKey) {
         let Some(position) = self.first_of(key) else { return };
-        let weight = self.entry(position).map_or(0, Entry::weight) as u64;
+        let Some(entry) = self.entry(position) else { return };
+        let weight = entry.weight() as u64;
         let served = self.served.get(&lane).copied().unwrap_or(0);
         let rank = Rank { lane, due: served + weight, number: position.number };
 

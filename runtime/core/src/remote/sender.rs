@@ -16,35 +16,27 @@
 //!
 //! Two senders may share a key by chance, in which case each waits for the other's long messages.
 
+mod running;
+
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::future::Future;
 use std::hash::{BuildHasher, Hash};
 use std::marker::PhantomData;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 
 use foldhash::fast::FixedState;
-use pin_project_lite::pin_project;
-
 use tokio::task;
 
 use crate::message::erased::ActorType;
-use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::wire::CallRef;
+use running::ACTOR;
+pub use running::after_yield;
+pub(crate) use running::{AsActor, begin_inline, current_actor};
 
 #[cfg(test)]
 mod tests;
 
 thread_local! {
-    /// The serial of the actor whose code this thread is running, or 0 if there is none.
-    static ACTOR: Cell<u64> = const { Cell::new(0) };
-    /// Whether that actor is starting inline, on the stack of the task that spawned it.
-    static STARTS_INLINE: Cell<bool> = const { Cell::new(false) };
-    /// Whether [`AFTER_POLL`] has entries. Unlike that, it has no destructor, and so is cheap to read.
-    static HAS_DEFERRED: Cell<bool> = const { Cell::new(false) };
-    static AFTER_POLL: RefCell<Vec<Deferred>> = const { RefCell::new(Vec::new()) };
     /// Whether [`NUMBERS`] is set. Unlike that, it has no destructor, and so is cheap to read.
     static HAS_NUMBERS: Cell<bool> = const { Cell::new(false) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
@@ -108,7 +100,7 @@ impl LaneKey {
     /// Marks the number of a call that is sent with this key, so that the receiver knows which lane to answer on.
     #[inline]
     pub(crate) const fn number(self, call: CallRef) -> CallRef {
-        CallRef(call.0 | self.0 & FOR_SERVICES)
+        CallRef(call.0 | (self.0 & FOR_SERVICES))
     }
 
     /// Returns this sender's key for the service lane if `is_wanted`, and the unchanged key otherwise.
@@ -137,6 +129,7 @@ impl LaneKey {
         {
             return Self::hashed(TASKS, number);
         }
+
         match task {
             Some(task) => Self::hashed(TASKS, task),
             None => Self::hashed(THREADS, std::thread::current().id()),
@@ -148,7 +141,7 @@ impl LaneKey {
     }
 
     const fn of_hash(hash: u64) -> Self {
-        Self(NO_ACTOR | hash & !FOR_SERVICES)
+        Self(NO_ACTOR | (hash & !FOR_SERVICES))
     }
 }
 
@@ -169,14 +162,14 @@ impl NumberedSenders {
     }
 
     fn number_of(task: Option<task::Id>) -> Option<usize> {
-        let number = |numbers: &RefCell<Option<HashMap<_, _>>>| {
+        // Use `try_with`, because a value that is dropped as its thread exits may still send.
+        let number = NUMBERS.try_with(|numbers| {
             let mut numbers = numbers.borrow_mut();
             let numbers = numbers.as_mut()?;
             let next = numbers.len();
             Some(*numbers.entry(task).or_insert(next))
-        };
-        // Use `try_with`, because a value that is dropped as its thread exits may still send.
-        NUMBERS.try_with(number).ok().flatten()
+        });
+        number.ok().flatten()
     }
 }
 
@@ -184,109 +177,5 @@ impl Drop for NumberedSenders {
     fn drop(&mut self) {
         NUMBERS.set(None);
         HAS_NUMBERS.set(false);
-    }
-}
-
-/// Returns the serial of the actor whose code this thread is running, if any.
-pub(crate) fn current_actor() -> Option<u64> {
-    Some(ACTOR.get()).filter(|serial| *serial != 0)
-}
-
-/// Marks this thread as running the code of an actor, until it is dropped.
-struct Entered(u64);
-
-fn enter(serial: u64) -> Entered {
-    Entered(ACTOR.replace(serial))
-}
-
-impl Drop for Entered {
-    #[inline]
-    fn drop(&mut self) {
-        let serial = ACTOR.replace(self.0);
-        if HAS_DEFERRED.get() {
-            run_deferred(serial);
-        }
-    }
-}
-
-/// A function that runs when the actor with this serial next yields.
-struct Deferred {
-    serial: u64,
-    act: Box<dyn FnOnce()>,
-}
-
-/// Calls `act` when this actor next yields to the scheduler, or at once if this thread is not running that actor.
-pub fn after_yield(actor: &AnyPid, act: Box<dyn FnOnce()>) {
-    if current_actor() != Some(actor.serial()) {
-        return act();
-    }
-    AFTER_POLL.with_borrow_mut(|all| all.push(Deferred { serial: actor.serial(), act }));
-    HAS_DEFERRED.set(true);
-}
-
-#[cold]
-fn run_deferred(serial: u64) {
-    let next = |all: &mut Vec<Deferred>| {
-        let next = all.pop_if(|it| it.serial == serial);
-        HAS_DEFERRED.set(!all.is_empty());
-        next
-    };
-    while let Some(Deferred { act, .. }) = AFTER_POLL.with_borrow_mut(next) {
-        act();
-    }
-}
-
-/// Marks this thread as running the start of an actor inline, on the stack of the task that spawned it, until the result is
-/// dropped. Anything sent meanwhile counts as sent by that actor.
-///
-/// Within another inline start, this returns `None`, and the caller leaves the work to a task. Otherwise, a chain of
-/// actors that each spawn the next as they start would overflow the stack.
-#[inline]
-pub(crate) fn begin_inline(serial: u64) -> Option<InlineStart> {
-    (!STARTS_INLINE.replace(true)).then(|| InlineStart { _entered: enter(serial) })
-}
-
-/// Marks an inline start, until it is dropped.
-pub(crate) struct InlineStart {
-    _entered: Entered,
-}
-
-impl Drop for InlineStart {
-    fn drop(&mut self) {
-        STARTS_INLINE.set(false);
-    }
-}
-
-pin_project! {
-    /// Wraps an actor's future, so that anything sent while it is polled or dropped counts as sent by that actor.
-    pub(crate) struct AsActor<F> {
-        serial: u64,
-        // An `Option`, so that the future can be dropped while the thread is still marked with the actor.
-        #[pin]
-        future: Option<F>,
-    }
-
-    impl<F> PinnedDrop for AsActor<F> {
-        fn drop(this: Pin<&mut Self>) {
-            let mut this = this.project();
-            let _entered = enter(*this.serial);
-            this.future.set(None);
-        }
-    }
-}
-
-impl<F> AsActor<F> {
-    pub(crate) fn new(serial: u64, future: F) -> Self {
-        Self { serial, future: Some(future) }
-    }
-}
-
-impl<F: Future<Output = ()>> Future for AsActor<F> {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let this = self.project();
-        let _entered = enter(*this.serial);
-        this.future.as_pin_mut().map_or(Poll::Ready(()), |future| future.poll(cx))
     }
 }

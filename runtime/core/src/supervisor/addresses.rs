@@ -44,7 +44,7 @@ impl Addresses {
         let first = Claim { address: address.clone(), child: ChildKey(0) };
         let claims = self.0.lock();
         let (claim, _) = claims.range(first..).next()?;
-        (claim.address == address).then_some(claim.child)
+        if claim.address == address { Some(claim.child) } else { None }
     }
 
     fn have_queued_casts(&self, node: &Node) -> bool {
@@ -68,9 +68,12 @@ impl ChildSpec {
 /// Whether an actor is a supervisor below an owner, and `Ref`s hold casts for its children, for example during a backoff.
 /// They do not count if no child is restarted before `end`.
 pub(crate) fn has_casts_for_children(node: &Node, actor: &Core, end: Option<Instant>) -> bool {
-    is_supervisor(actor)
-        && Branch::of(node, actor.pid()).is_some_and(|branch| {
-            let is_in_time = branch.backoff_end.lock().zip(end).is_none_or(|(due, end)| due < end);
-            is_in_time && branch.addresses.have_queued_casts(node)
-        })
+    if !is_supervisor(actor) {
+        return false;
+    }
+    let Some(branch) = Branch::of(node, actor.pid()) else { return false };
+
+    let next_restart = *branch.backoff_end.lock();
+    let is_too_late = matches!((next_restart, end), (Some(due), Some(end)) if due >= end);
+    !is_too_late && branch.addresses.have_queued_casts(node)
 }

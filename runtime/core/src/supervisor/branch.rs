@@ -73,13 +73,18 @@ impl Branch {
             is_stopping: AtomicBool::new(false),
             has_given_up: AtomicBool::new(false),
         });
+
         branches.0.lock().insert(branch.reports.supervisor().serial(), Arc::downgrade(&branch));
         branch
     }
 
     /// Returns the branch of a local supervisor.
     pub(super) fn of(node: &Node, supervisor: &AnyPid) -> Option<Arc<Self>> {
-        let branches = node.find_extension::<Branches>().filter(|_| supervisor.is_local())?;
+        if !supervisor.is_local() {
+            return None;
+        }
+
+        let branches = node.find_extension::<Branches>()?;
         branches.0.lock().get(&supervisor.serial())?.upgrade()
     }
 
@@ -115,26 +120,27 @@ impl Branch {
 
     /// The supervisor above, if its child exits together with this supervisor.
     fn heir(&self) -> Option<&Above> {
-        self.above.as_ref().filter(|Above { child, .. }| {
-            child == self.reports.supervisor()
-                || self.node.cell_of(child).is_none_or(|cell| cell.core().is_exiting())
-        })
+        let above = self.above.as_ref()?;
+        let exits_together = above.child == *self.reports.supervisor()
+            || self.node.cell_of(&above.child).is_none_or(|cell| cell.core().is_exiting());
+        if exits_together { Some(above) } else { None }
     }
 }
 
 /// The longest limited shutdown time among the children of a supervisor below an owner.
 pub(crate) fn longest_shutdown_time(node: &Node, supervisor: &Core) -> Duration {
-    let branch = Branch::of(node, supervisor.pid());
-    branch
-        .and_then(|branch| branch.shutdown_times.lock().values().copied().max())
-        .unwrap_or_default()
+    let Some(branch) = Branch::of(node, supervisor.pid()) else { return Duration::ZERO };
+    branch.shutdown_times.lock().values().copied().max().unwrap_or_default()
 }
 
 impl Branches {
     fn above(&self, node: &Node, mut child: AnyPid) -> Option<Above> {
         loop {
-            let parent =
-                node.cell_of(&child)?.core().parent().filter(|pid| pid.is_local())?.clone();
+            let parent = node.cell_of(&child)?.core().parent()?.clone();
+            if !parent.is_local() {
+                return None;
+            }
+
             let branch = self.0.lock().get(&parent.serial()).and_then(Weak::upgrade);
             if let Some(branch) = branch {
                 return Some(Above { branch, child });
@@ -155,9 +161,6 @@ impl Drop for Branch {
         if reservations.is_empty() {
             return;
         }
-        let is_singleton = |reservation: &Reservation| {
-            matches!(reservation.address(), ChildAddress::ClusterName(_))
-        };
 
         if let Some(Above { branch, child }) = self.heir() {
             // A cluster name is reserved under the pid of its supervisor, so the heir must reserve it again.
@@ -171,7 +174,15 @@ impl Drop for Branch {
         }
 
         // A program may stop the supervisor of a singleton in order to start it on another node.
-        reservations.retain(|reservation| self.has_given_up() || !is_singleton(reservation));
-        reservations.into_iter().for_each(Reservation::cancel);
+        if !self.has_given_up() {
+            reservations.retain(|reservation| !is_singleton(reservation));
+        }
+        for reservation in reservations {
+            reservation.cancel();
+        }
     }
+}
+
+fn is_singleton(reservation: &Reservation) -> bool {
+    matches!(reservation.address(), ChildAddress::ClusterName(_))
 }

@@ -104,9 +104,13 @@ pub fn spec_once<A: Actor>(args: A::Args) -> ChildSpec {
         if let Some(args) = args {
             return start_child(start.node.spawn::<A>(args), start.options);
         }
-        let used = SpawnError::BadArguments("a child from `spec_once` can start only once".into());
-        let error =
-            if start.is_restart { SpawnError::InitFailed(ExitReason::Normal) } else { used };
+
+        let error = if start.is_restart {
+            // The child declines to start, so its supervisor leaves it out.
+            SpawnError::InitFailed(ExitReason::Normal)
+        } else {
+            SpawnError::BadArguments("a child from `spec_once` can start only once".into())
+        };
         Box::pin(std::future::ready(Err(error)))
     };
     ChildSpec::new(type_name::<A>().into(), None, Arc::new(start)).temporary()
@@ -361,9 +365,14 @@ impl ChildSpec {
         self.refs.push(reporter.instance());
         let inner = self.start;
         let start = move |start: ChildStart| -> BoxFuture<'static, _> {
-            let (node, reporter, started) =
-                (start.node.clone(), Arc::clone(&reporter), inner(start));
-            Box::pin(async move { started.await.inspect(|pid| reporter.note_started(&node, pid)) })
+            let node = start.node.clone();
+            let reporter = Arc::clone(&reporter);
+            let starting = inner(start);
+            Box::pin(async move {
+                let pid = starting.await?;
+                reporter.note_started(&node, &pid);
+                Ok(pid)
+            })
         };
         Self { start: Arc::new(start), encode: None, ..self }
     }
@@ -388,6 +397,11 @@ impl ChildSpec {
         self.names.cluster.as_ref().map(ClusterName::as_str)
     }
 
+    /// Whether a start has failed because another actor has the child's cluster name.
+    pub(super) fn is_cluster_name_taken(&self, error: &SpawnError) -> bool {
+        matches!(error, SpawnError::NameTaken(name) if self.name_in_cluster() == Some(name))
+    }
+
     pub(super) const fn has_strong_name(&self) -> bool {
         matches!(self.names.cluster, Some(ClusterName::Strong(_)))
     }
@@ -399,12 +413,14 @@ impl ChildSpec {
 
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> LazyBox<Options> {
-        let (mut names, mut timeout) = (self.names.clone(), self.start_timeout);
+        let mut names = self.names.clone();
+        let mut timeout = self.start_timeout;
         match &mut names.cluster {
             Some(ClusterName::Registered(_, on_conflict)) => *on_conflict = self.on_conflict,
             Some(ClusterName::Strong(_)) => timeout = timeout.saturating_add(STRONG_NAME_WAIT),
             None => {}
         }
+
         LazyBox::from(Options {
             parent: Some(supervisor),
             link: true,
@@ -427,6 +443,7 @@ impl ChildSpec {
                 Some(self.id.as_str().into())
             }
         };
+
         ChildRules {
             id,
             restart: self.restart,

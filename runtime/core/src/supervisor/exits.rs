@@ -7,7 +7,7 @@ use super::{Supervisor, owner};
 use crate::actor::context::Cx;
 use crate::node::problems::Problem;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, ChildStatus, Input, Restart};
+use crate::proto::supervision::{Child, ChildKey, Input, Restart};
 use crate::reason::ExitReason;
 
 /// The normal exit of a permanent child, which is restarted although it may have finished.
@@ -18,25 +18,53 @@ pub(super) struct NormalExit {
 }
 
 impl Supervisor {
-    /// Handles the exit of a linked actor.
-    pub(super) fn on_exit(&mut self, pid: AnyPid, reason: ExitReason, cx: &Cx<Self>) {
-        let children = self.state.children();
-        let is_running = |child: &Child| matches!(child.status, ChildStatus::Running { .. });
-        let key = children.by_pid(&pid).filter(|key| children.get(*key).is_some_and(is_running));
-        let Some((key, record)) = key.and_then(|key| Some((key, self.records.get(&key)?))) else {
-            return self.handle_input(Input::Exited { pid, reason }, cx);
+    /// Returns the reason by which a restart is decided. For a remote child, it may differ from the reported one.
+    pub(super) fn effective_reason(
+        &self,
+        pid: &AnyPid,
+        reason: ExitReason,
+        cx: &Cx<Self>,
+    ) -> ExitReason {
+        // If the session has ended since, the kill may have been part of that node's shutdown.
+        let is_unclear =
+            reason == ExitReason::Killed && !pid.is_local() && !pid.home().has_session();
+
+        if self.has_finished_remotely(pid, cx) {
+            ExitReason::Normal
+        } else if is_unclear || pid.has_exited_with_node(&reason) {
+            ExitReason::NoConnection
+        } else {
+            reason
+        }
+    }
+
+    /// Handles the exit of a child's current instance.
+    pub(super) fn on_child_exit(
+        &mut self,
+        key: ChildKey,
+        pid: AnyPid,
+        reason: ExitReason,
+        cx: &Cx<Self>,
+    ) {
+        let was_running = self.state.children().get(key).is_some_and(Child::is_running);
+        let spec = match self.records.get(&key) {
+            Some(record) if was_running => &record.spec,
+            Some(_) | None => return self.handle_input(Input::Exited { pid, reason }, cx),
         };
 
-        let spec = &record.spec;
         let is_normal =
             reason == ExitReason::Normal || (reason == ExitReason::Shutdown && !spec.is_supervisor);
         let period = self.rules.intensity.period;
-        self.normal_exit.take_if(|exit| exit.at.elapsed() > period);
+        if self.normal_exit.as_ref().is_some_and(|exit| exit.at.elapsed() > period) {
+            self.normal_exit = None;
+        }
         if is_normal && spec.restart == Restart::Permanent {
             self.normal_exit = Some(NormalExit { child: spec.id.clone(), at: Instant::now() });
         }
 
-        let significant_id = (self.rules.is_owned && spec.significant).then(|| spec.id.clone());
+        // Copy the id first, because the exit may remove the child's record.
+        let significant_id =
+            if self.rules.is_owned && spec.significant { Some(spec.id.clone()) } else { None };
         self.handle_input(Input::Exited { pid, reason: reason.clone() }, cx);
 
         if self.state.wants(key) {

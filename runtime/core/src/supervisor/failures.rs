@@ -49,6 +49,7 @@ pub(super) fn note_failed(node: &Node, type_name: &str, target: &NodeId, is_requ
         nodes.retain(|_, failure| failure.at.elapsed() < failure.held_for + HELD_MAX);
         !nodes.is_empty()
     });
+
     let nodes = types.entry(type_name.to_owned()).or_default();
     let held_for = match nodes.get(&instance) {
         _ if !is_requested => HELD_MAX,
@@ -75,5 +76,5 @@ pub(super) fn failed_at(node: &Node, type_name: &str, target: &NodeId) -> Option
     let failures = node.find_extension::<Failures>()?;
     let instance = instance_of(node, target)?;
     let failure = *failures.0.lock().get(type_name)?.get(&instance)?;
-    failure.is_held().then_some(failure.at)
+    if failure.is_held() { Some(failure.at) } else { None }
 }

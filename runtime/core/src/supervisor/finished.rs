@@ -5,7 +5,7 @@
 //! of them become standbys.
 //!
 //! The standing informs supervisors that start later, and those of release 0.1.4. It also covers the exits that only the
-//! supervisor can judge, such as a stop from outside. For these, the singleton's supervisor keeps the first turn until that
+//! supervisor can judge, such as a stop from outside. For these, the singleton's supervisor stays the first candidate until that
 //! child has exited, even during a shutdown.
 
 use super::branch::Branch;
@@ -15,7 +15,7 @@ use crate::error::SpawnError;
 use crate::life::core::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input, Restart, Sight, Standing, TURN, Turns};
+use crate::proto::supervision::{ChildKey, Input, RANK_WAIT, Restart, Sight, Standing, Turns};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 
@@ -34,8 +34,10 @@ pub(crate) fn note_own_stop(actor: &Core, reason: &ExitReason) {
 /// A child of a supervisor on another node is recognized by its shutdown time.
 #[inline]
 fn has_supervisor(actor: &Core) -> bool {
-    let has_remote_parent = || actor.parent().is_some_and(|parent| !parent.is_local());
-    actor.is_supervised() || (has_remote_parent() && actor.shutdown().is_some())
+    if actor.is_supervised() {
+        return true;
+    }
+    actor.parent().is_some_and(|parent| !parent.is_local()) && actor.shutdown().is_some()
 }
 
 /// Whether neither an actor, its supervisor nor its node is stopping. Otherwise, its `Shutdown` may mean that it has abandoned
@@ -67,6 +69,7 @@ pub(crate) async fn unless_run_elsewhere(
     granted: BoxFuture<'static, Result<(), SpawnError>>,
 ) -> Result<(), SpawnError> {
     granted.await?;
+
     let owner = node.registry().and_then(|names| names.owner(&node, &name));
     if owner != Some(pid) || is_announced_as_finished(&node, &name) {
         return Err(SpawnError::NameTaken(name));
@@ -102,15 +105,18 @@ impl Supervisor {
 
     /// The instance whose release of the child's name said that it has finished.
     fn finished_owner(&self, key: ChildKey, cx: &Cx<Self>) -> Option<AnyPid> {
-        let watched = self.watched_names.get(&key).filter(|_| self.can_finish(key))?;
+        let watched = self.watched_names.get(&key)?;
+        if !self.can_finish(key) {
+            return None;
+        }
         cx.node().registry()?.finished_owner(cx.node(), &watched.name)
     }
 
     /// Whether the name only looks free, because the news of an exit has overtaken the release.
     pub(super) fn expects_release(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
-        let watched = self.watched_names.get(&key).filter(|_| self.can_finish(key));
-        let Some((watched, names)) = watched.zip(cx.node().registry()) else { return false };
-        names.expects_release(cx.node(), &watched.name)
+        let Some(watched) = self.watched_names.get(&key) else { return false };
+        let Some(names) = cx.node().registry() else { return false };
+        self.can_finish(key) && names.expects_release(cx.node(), &watched.name)
     }
 
     /// Learns of the finish of this supervisor's child from the release, because no exit is read during a start or a stop.
@@ -127,9 +133,12 @@ impl Supervisor {
 
     /// Whether a child on another node has finished, even if that node was lost before it could report the exit.
     pub(super) fn has_finished_remotely(&self, pid: &AnyPid, cx: &Cx<Self>) -> bool {
-        let has_finished =
-            |key| self.has_finished(key) || self.finished_owner(key, cx).as_ref() == Some(pid);
-        !pid.is_local() && self.state.children().by_pid(pid).is_some_and(has_finished)
+        if pid.is_local() {
+            return false;
+        }
+
+        let Some(key) = self.state.children().by_pid(pid) else { return false };
+        self.has_finished(key) || self.finished_owner(key, cx).as_ref() == Some(pid)
     }
 
     /// Records that a singleton has started under this supervisor. The instance may have finished already.
@@ -142,7 +151,7 @@ impl Supervisor {
         if can_finish {
             watched.candidacy.outlast_drain();
         }
-        self.turns.note_started(key);
+        self.election.note_started(key);
     }
 
     /// Called for the exit of each linked actor, before the state machine learns of it.
@@ -160,11 +169,13 @@ impl Supervisor {
     }
 
     pub(super) fn announce_finished(&mut self, key: ChildKey) {
-        if let Some(watched) = self.watched_names.get_mut(&key).filter(|it| !it.was_interrupted) {
+        if let Some(watched) = self.watched_names.get_mut(&key)
+            && !watched.was_interrupted
+        {
             watched.is_finished = true;
             watched.candidacy.publish(Turns::FINISHED);
             watched.candidacy.outlast_drain();
-            self.turns.note_finished(self.started.elapsed(), key);
+            self.election.note_finished(self.started.elapsed(), key);
         }
     }
 
@@ -175,7 +186,7 @@ impl Supervisor {
         // Changes among the candidates are not reported, so a supervisor that waits for them has to look again.
         let otherwise = if self.was_added_and_removed(key) { Sight::InDoubt } else { Sight::Own };
         let sight = self.observe_other_owner(key, cx.node()).unwrap_or(otherwise);
-        if self.turns.look_after_finish(self.started.elapsed(), key, sight) {
+        if self.election.look_after_finish(self.started.elapsed(), key, sight) {
             self.resume_as_standby(key, cx);
         }
         self.set_alarm(cx);
@@ -197,7 +208,8 @@ impl Supervisor {
 
     /// Returns `None` if the name is free, or belongs to this supervisor's child.
     fn observe_other_owner(&self, key: ChildKey, node: &Node) -> Option<Sight> {
-        let (watched, names) = self.watched_names.get(&key).zip(node.registry())?;
+        let watched = self.watched_names.get(&key)?;
+        let names = node.registry()?;
         let owner = names.owner(node, &watched.name)?;
         if self.is_active(key) || watched.instance.as_ref() == Some(&owner) {
             return None;
@@ -205,12 +217,16 @@ impl Supervisor {
 
         // An owner that waits for a strong name will decline it, unless its supervisor knew of the finish.
         let may_decline = self.records.get(&key).is_none_or(|record| record.spec.has_strong_name());
-        let vouches = |(supervisor, standing): &(AnyPid, u8)| {
-            *standing == Standing::Holder as u8
-                || (*standing == Turns::FINISHED && supervisor.node() == owner.node())
-        };
-        let is_in_doubt = may_decline && !names.candidates(node, &watched.name).iter().any(vouches);
-        Some(if is_in_doubt { Sight::InDoubt } else { Sight::Taken })
+        if !may_decline {
+            return Some(Sight::Taken);
+        }
+
+        let is_confirmed =
+            names.candidates(node, &watched.name).iter().any(|(supervisor, standing)| {
+                *standing == Standing::Holder as u8
+                    || (*standing == Turns::FINISHED && supervisor.node() == owner.node())
+            });
+        Some(if is_confirmed { Sight::Taken } else { Sight::InDoubt })
     }
 
     fn resume_as_standby(&mut self, key: ChildKey, cx: &Cx<Self>) {
@@ -223,15 +239,19 @@ impl Supervisor {
 
     /// Whether this child has finished under another supervisor, and this one has yet to follow.
     pub(super) fn has_finished_elsewhere(&self, key: ChildKey, cx: &Cx<Self>) -> bool {
-        let spec = self.records.get(&key).map(|record| &record.spec);
-        let name =
-            spec.filter(|it| it.restart != Restart::Permanent).and_then(|it| it.name_in_cluster());
-        let Some((name, names)) = name.zip(cx.node().registry()) else { return false };
+        let Some(record) = self.records.get(&key) else { return false };
+        let Some(name) = record.spec.name_in_cluster() else { return false };
+        let Some(names) = cx.node().registry() else { return false };
+        if record.spec.restart == Restart::Permanent || self.has_finished(key) {
+            return false;
+        }
+
         // If the last owner was this supervisor's child, an announcement is about an earlier run.
-        !self.has_finished(key)
-            && self.turns.standing(key) != Some(Standing::Holder)
-            && names.owner(cx.node(), name).is_none()
-            && (self.finished_owner(key, cx).is_some() || is_announced_as_finished(cx.node(), name))
+        let was_last_owner = self.election.standing(key) == Some(Standing::Holder);
+        if was_last_owner || names.owner(cx.node(), name).is_some() {
+            return false;
+        }
+        self.finished_owner(key, cx).is_some() || is_announced_as_finished(cx.node(), name)
     }
 
     /// Whether the first start of a temporary singleton failed only because it runs, or has run, on another node.
@@ -241,25 +261,28 @@ impl Supervisor {
         error: &SpawnError,
         cx: &Cx<Self>,
     ) -> bool {
-        let (SpawnError::NameTaken(name), Some(record)) = (error, self.records.get(&key)) else {
+        let SpawnError::NameTaken(name) = error else { return false };
+        let Some(record) = self.records.get(&key) else { return false };
+        let is_temporary_singleton = record.spec.restart == Restart::Temporary
+            && record.spec.name_in_cluster() == Some(name);
+        if !self.state.is_initializing() || !is_temporary_singleton {
             return false;
-        };
-        let has_owner =
-            || cx.node().registry().is_some_and(|it| it.owner(cx.node(), name).is_some());
-        self.state.is_initializing()
-            && record.spec.restart == Restart::Temporary
-            && record.spec.name_in_cluster() == Some(name)
-            && (has_owner() || self.has_finished_elsewhere(key, cx))
+        }
+
+        let owner = cx.node().registry().and_then(|names| names.owner(cx.node(), name));
+        owner.is_some() || self.has_finished_elsewhere(key, cx)
     }
 
-    /// Keeps a supervisor that is about to exit until the standbys have learned what has finished, for at most one turn.
+    /// Keeps a supervisor that is about to exit until the standbys have learned what has finished, for at most [`RANK_WAIT`].
     pub(super) async fn wait_until_finish_is_known(&self, cx: &Cx<Self>) {
         let node = cx.node();
         let finished = self.watched_names.values().filter(|watched| watched.is_finished);
         let finished: Vec<_> = finished.map(|watched| watched.name.as_str()).collect();
-        let is_known = |name: &&str| is_finish_known(node, name);
-        if !finished.is_empty() {
-            node.state_waiters().within(TURN, || finished.iter().all(is_known)).await;
+        if finished.is_empty() {
+            return;
         }
+
+        let are_all_known = || finished.iter().all(|name| is_finish_known(node, name));
+        node.state_waiters().within(RANK_WAIT, are_all_known).await;
     }
 }

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::Supervisor;
-use super::adopted::ChildRecord;
+use super::record::ChildRecord;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{Child, ChildSelector, ChildStatus};
+use crate::proto::supervision::{Child, ChildSelector, ChildStatus, Strategy};
 
 /// A description of one child of a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,14 +64,16 @@ impl Supervisor {
 
     /// A dynamic child is known by its pid, so the id of its spec selects it only while it has no pid.
     pub(super) fn select_by_id(&self, id: String) -> ChildSelector {
-        let dynamic =
-            self.state.children().iter().take_while(|(_, child)| child.rules.id.is_none());
-        let mut waiting =
-            dynamic.filter(|(_, child)| child.status.pid().is_none()).map(|(key, _)| key);
-        match waiting.find(|key| self.id_of(*key) == Some(&id)) {
-            Some(key) => ChildSelector::Found { key, label: id },
-            None => ChildSelector::Id(id),
+        if self.rules.strategy != Strategy::Dynamic {
+            return ChildSelector::Id(id);
         }
+
+        for (key, child) in self.state.children().iter() {
+            if child.status.pid().is_none() && self.id_of(key) == Some(&id) {
+                return ChildSelector::Found { key, label: id };
+            }
+        }
+        ChildSelector::Id(id)
     }
 
     pub(super) fn counts(&self) -> ChildCounts {
@@ -88,9 +90,14 @@ impl Supervisor {
 
 fn info(child: &Child, record: &ChildRecord) -> ChildInfo {
     let pid = child.status.pid().cloned();
-    let text = || pid.as_ref().map_or_else(|| "restarting".to_owned(), ToString::to_string);
+    let id = match (&child.rules.id, &pid) {
+        (Some(id), _) => id.to_string(),
+        (None, Some(pid)) => pid.to_string(),
+        (None, None) => "restarting".to_owned(),
+    };
+
     ChildInfo {
-        id: child.rules.id.as_deref().map_or_else(text, ToOwned::to_owned),
+        id,
         type_name: record.spec.type_name.clone().into_owned(),
         restarts: child.restarts,
         is_supervisor: child.rules.is_supervisor,

@@ -1,10 +1,9 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
-use super::adopted::RemoteInstance;
 use super::performing::record_in_journal;
+use super::record::RemoteInstance;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
-use crate::error::SpawnError;
 use crate::node::problems::Problem;
 use crate::proto::supervision::{ChildKey, ChildStatus, Input};
 
@@ -26,14 +25,19 @@ impl Supervisor {
         cx: &Cx<Self>,
     ) -> Option<Failure> {
         let record = self.records.get_mut(&key)?;
-        let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
+        let node = cx.node().name();
+        let supervisor = self.reports.supervisor();
         let child = record.spec.id.as_str();
+
         let Input::StartFailed { error, .. } = report else {
             record.setbacks = None;
             if let Input::Started { pid, .. } = report {
                 record.has_started = true;
-                let instance = || RemoteInstance { pid: pid.clone(), epoch: pid.home().epoch() };
-                record.previous = (!pid.is_local()).then(instance);
+                record.previous = if pid.is_local() {
+                    None
+                } else {
+                    Some(RemoteInstance { pid: pid.clone(), epoch: pid.home().epoch() })
+                };
                 if record.spec.is_placed() {
                     failures::note_started(cx.node(), &record.spec.type_name, pid.node());
                 }
@@ -42,9 +46,10 @@ impl Supervisor {
             }
             return None;
         };
+
         let setbacks = record.setbacks.get_or_insert_default();
         let panic = setbacks.panic.take();
-        let is_taken = matches!(error, SpawnError::NameTaken(name) if record.spec.name_in_cluster() == Some(name));
+        let is_taken = record.spec.is_cluster_name_taken(error);
         // A child that registers its cluster name itself fails in `init` while it is a standby.
         let is_standby = record.spec.name_in_cluster().is_none()
             && self.state.children().get(key).is_some_and(|child| child.is_standby());
@@ -53,10 +58,11 @@ impl Supervisor {
             tracing::debug!(%node, %supervisor, child, %error, "child did not start");
             return None;
         }
-        let why = panic.map_or_else(
-            || error.to_string(),
-            |panic| format!("the placement function panicked: {panic}"),
-        );
+
+        let why = match panic {
+            Some(panic) => format!("the placement function panicked: {panic}"),
+            None => error.to_string(),
+        };
         let is_new = setbacks.logged != why;
         setbacks.logged.clone_from(&why);
         Some(Failure {
@@ -70,13 +76,16 @@ impl Supervisor {
     /// Logs a failed start after the state machine has decided on it. A pending child is logged once for each cause.
     pub(super) fn log_failure(&self, key: ChildKey, failure: &Failure, cx: &Cx<Self>) {
         let Failure { child, why: error, is_new, is_restart } = failure;
-        let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
+        let node = cx.node().name();
+        let supervisor = self.reports.supervisor();
+
         let status = self.state.children().get(key).map(|child| &child.status);
         if !matches!(status, Some(ChildStatus::Retrying | ChildStatus::Waiting { .. })) {
             let verb = if *is_restart { "restart" } else { "start" };
             tracing::warn!(%node, %supervisor, child, %error, "child failed to {verb}");
             return record_in_journal(supervisor, "NotStarted", child, error);
         }
+
         let what = "a supervised child is pending: it cannot start at present, and its supervisor will try again";
         if *is_new {
             tracing::warn!(%node, %supervisor, child, %error, "{what}");

@@ -54,7 +54,8 @@ impl<A: Actor> Cx<A> {
         with: impl FnOnce(ChildSpec) -> ChildSpec,
     ) -> Result<Ref<B>, StartChildError> {
         let (spec, child) = with(spec::<B>(args)).with_ref(self.node());
-        self.start_child(spec).await.map(|_| child)
+        self.start_child(spec).await?;
+        Ok(child)
     }
 
     /// Like [`Cx::child`], for any spec: one from [`spec_once`](crate::spec_once) or [`spec_on`](crate::spec_on), or a whole
@@ -75,12 +76,16 @@ impl<A: Actor> Cx<A> {
     /// started on first use.
     pub fn supervisor_of_children(&mut self) -> Pid<Supervisor> {
         let known = self.common.own_supervisor().clone();
-        if let Some(supervisor) = known.filter(|it| self.node().is_alive(it.any())) {
+        if let Some(supervisor) = known
+            && self.node().is_alive(supervisor.any())
+        {
             return supervisor;
         }
+
         let mut spec = Supervisor::dynamic();
         spec.rules.is_owned = true;
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
+
         let serial = NonZeroU64::new(supervisor.any().serial());
         let _ = self.cell().core().with_bonds(|bonds| bonds.family.own_supervisor = serial);
         self.common.own_supervisor().insert(supervisor).clone()
@@ -117,8 +122,10 @@ pub(super) async fn drain_child(
         if is_supervisor(cell.core()) {
             let _ = send_event(&pid, DrainChildren);
         }
-        match cell.core().drained().filter(|_| !cell.activity().is_some_and(Activity::is_built_in))
-        {
+
+        let is_built_in = cell.activity().is_some_and(Activity::is_built_in);
+        let drained = if is_built_in { None } else { cell.core().drained() };
+        match drained {
             Some(Drained::CutOff) => return cell.stop(ExitReason::Shutdown),
             Some(Drained::OutOfTime | Drained::Quiet) => {
                 cell.core().note_closing();
@@ -132,11 +139,15 @@ pub(super) async fn drain_child(
     }
 
     let drained = node.drain(&pid, shutdown_time);
-    if node.timeout(node.grace_period(shutdown_time - shutdown_time / 5), drained).await.is_none()
-        && node
-            .cell_of(&pid)
-            .is_none_or(|cell| !cell.activity().is_some_and(Activity::is_terminating))
-    {
+    let drain_time = node.grace_period(shutdown_time - shutdown_time / 5);
+    if node.timeout(drain_time, drained).await.is_some() {
+        return;
+    }
+
+    let is_terminating = node
+        .cell_of(&pid)
+        .is_some_and(|cell| cell.activity().is_some_and(Activity::is_terminating));
+    if !is_terminating {
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
         node.stop(&pid, ExitReason::Shutdown);
     }

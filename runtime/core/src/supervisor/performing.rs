@@ -1,12 +1,11 @@
 //! The driver of `proto::supervision`: it passes inputs to the state machine, and performs the outputs.
 
 use std::fmt;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::adopted::ChildRecord;
 use super::child::ChildSpec;
+use super::record::ChildRecord;
 use super::reports::Report;
 use super::{PendingReply, Supervisor, report_interrupted, send_event};
 use crate::actor::context::Cx;
@@ -16,6 +15,7 @@ use crate::pid::AnyPid;
 use crate::proto::supervision::{
     ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
 };
+use crate::reason::ExitReason;
 
 /// The event that the supervisor's alarm has fired.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) fn record_in_journal(
 
 impl Supervisor {
     pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
-        let pending_pid = spec.may_start_pending.then(|| cx.node().unused_pid());
+        let pending_pid = if spec.may_start_pending { Some(cx.node().unused_pid()) } else { None };
         ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
     }
 
@@ -43,7 +43,7 @@ impl Supervisor {
         let key = self.state.next_key();
         if self.may_be_owned {
             self.branch.addresses.add(key, &spec, cx.node());
-            if let Shutdown::After(time) = spec.rules(self.rules.strategy).shutdown {
+            if let Shutdown::After(time) = spec.shutdown {
                 self.branch.shutdown_times.lock().insert(key, time);
             }
         }
@@ -73,6 +73,7 @@ impl Supervisor {
         let about = self.state.child_of(&input);
         self.inherit_reservations(&input);
         self.note_planned_stop(about, &input);
+
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
         if self.state.is_shutting_down() {
@@ -80,7 +81,9 @@ impl Supervisor {
         }
 
         // Do this before performing the outputs, so that the next placement does not count this child.
-        if let Some(key) = about.filter(|key| !self.is_active(*key)) {
+        if let Some(key) = about
+            && !self.is_active(key)
+        {
             self.release_assignment(key);
         }
         for output in &outbox {
@@ -95,19 +98,25 @@ impl Supervisor {
             self.update_reservations(key, cx.node());
         }
 
-        let deferrable = self.state.deferrable_start().filter(|key| {
-            !self.affects_election(*key)
-                && !self.records.get(key).is_some_and(ChildRecord::has_inherited)
-        });
-        self.reports.set_started_urgent(deferrable.is_none());
+        self.reports.set_started_urgent(!self.can_defer_start_report());
+
         for output in outbox {
             self.perform(output, cx);
         }
+
         if self.may_be_owned {
-            let due = self.state.deadline().filter(|_| self.cancels.is_empty());
+            let is_starting_child = !self.cancels.is_empty();
+            let due = if is_starting_child { None } else { self.state.deadline() };
             *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
         }
         self.set_alarm(cx);
+    }
+
+    /// Whether nothing depends on the success of the start in progress, so that its report need not wake the supervisor.
+    fn can_defer_start_report(&self) -> bool {
+        let Some(key) = self.state.deferrable_start() else { return false };
+        !self.affects_election(key)
+            && !self.records.get(&key).is_some_and(ChildRecord::has_inherited)
     }
 
     /// Handles all queued reports.
@@ -116,7 +125,7 @@ impl Supervisor {
             match report {
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => {
-                    self.turns.note_changed(key);
+                    self.election.note_changed(key);
                     self.start_standby_if_due(key, cx);
                 }
                 Report::FinishedElsewhere(key) => {
@@ -151,6 +160,7 @@ impl Supervisor {
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
             None => self.reports.wait().await,
         }
+
         self.handle_reports(cx);
         self.run_due_work(cx);
     }
@@ -169,14 +179,13 @@ impl Supervisor {
     /// Performs one batch of the work that is due.
     fn run_due_work(&mut self, cx: &Cx<Self>) {
         let now = self.started.elapsed();
-        let is_due = |deadline: Option<Duration>| deadline.is_some_and(|at| at <= now);
-        if is_due(self.state.deadline()) {
+        if self.state.deadline().is_some_and(|at| at <= now) {
             self.handle_input(Input::Elapsed, cx);
         }
-        if is_due(self.stops.deadline()) {
+        if self.stops.deadline().is_some_and(|at| at <= now) {
             self.handle_stop_input(StopInput::Elapsed, cx);
         }
-        for key in self.turns.due(now) {
+        for key in self.election.due(now) {
             self.start_standby_if_due(key, cx);
         }
     }
@@ -199,52 +208,61 @@ impl Supervisor {
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
             // `handle_input` has announced this already.
             Output::Finished { .. } => {}
-            Output::Forget { key } => {
-                if !self.has_finished(key) {
-                    self.withdraw(key);
-                }
-                self.release_assignment(key);
-                if let Some(mut record) = self.records.remove(&key) {
-                    self.branch.shutdown_times.lock().remove(&key);
-                    self.branch.addresses.remove(key, &record.spec, cx.node());
-                    self.cancel_reservations(key, &mut record);
-                    record.discard(cx.pid().any());
-                }
-                self.withdraw_if_finish_is_known(key, cx.node());
-            }
+            Output::Forget { key } => self.forget_child(key, cx),
             Output::Answer { request_id, answer } => {
                 if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
                     pending_reply.answer(answer);
                 }
             }
-            Output::Exit { reason, cause } => {
-                let node = cx.node().name();
-                let supervisor = cx.pid();
-                if cause == ExitCause::Intensity {
-                    self.branch.note_given_up();
-                    if let Some(cell) = cx.node().cell_of(supervisor.any()) {
-                        report_interrupted(cell.core());
-                    }
-                    self.log_giving_up();
-                }
-                if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
-                    tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
-                } else {
-                    tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
-                }
-                self.exit_reason = Some(reason.clone());
-                cx.stop(reason);
-            }
+            Output::Exit { reason, cause } => self.exit(reason, cause, cx),
         }
+    }
+
+    /// Releases everything that the supervisor holds for a child that has been removed.
+    fn forget_child(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        // The candidacy of a finished singleton stays, because it announces the finish to the standbys.
+        if !self.has_finished(key) {
+            self.withdraw(key);
+        }
+        self.release_assignment(key);
+
+        if let Some(mut record) = self.records.remove(&key) {
+            self.branch.shutdown_times.lock().remove(&key);
+            self.branch.addresses.remove(key, &record.spec, cx.node());
+            self.cancel_reservations(key, &mut record);
+            record.discard(cx.pid().any());
+        }
+        self.withdraw_if_finish_is_known(key, cx.node());
+    }
+
+    /// Stops the supervisor, whose children have all stopped.
+    fn exit(&mut self, reason: ExitReason, cause: ExitCause, cx: &Cx<Self>) {
+        let node = cx.node().name();
+        let supervisor = cx.pid();
+        if cause == ExitCause::Intensity {
+            self.branch.note_given_up();
+            if let Some(cell) = cx.node().cell_of(supervisor.any()) {
+                report_interrupted(cell.core());
+            }
+            self.log_giving_up();
+        }
+
+        if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {
+            tracing::debug!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
+        } else {
+            tracing::info!(%node, %supervisor, %reason, ?cause, "supervisor exiting");
+        }
+        self.exit_reason = Some(reason.clone());
+        cx.stop(reason);
     }
 
     pub(super) fn is_active(&self, key: ChildKey) -> bool {
         self.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 
-    /// The earliest deadline of `state`, `stops` and `turns`.
+    /// The earliest deadline of `state`, `stops` and `election`.
     fn deadline(&self) -> Option<Instant> {
-        let all = [self.state.deadline(), self.stops.deadline(), self.turns.deadline()];
+        let all = [self.state.deadline(), self.stops.deadline(), self.election.deadline()];
         all.into_iter().flatten().min().map(|at| saturating_add(self.started, at))
     }
 
@@ -252,9 +270,11 @@ impl Supervisor {
     /// again then. This avoids resetting it at every exit while many children are stopping.
     pub(super) fn set_alarm(&mut self, cx: &Cx<Self>) {
         let at = self.deadline();
-        if at == self.alarm_at || self.alarm_at.is_some_and(|set| at > Some(set)) {
+        let has_moved_later = matches!((at, self.alarm_at), (Some(new), Some(set)) if new > set);
+        if at == self.alarm_at || has_moved_later {
             return;
         }
+
         let me = cx.pid();
         self.alarm_at = at;
         self.alarm.set(cx.node(), at, move || {

@@ -102,6 +102,7 @@ impl Reports {
         let Shared { queue, notify, is_started_urgent } = &*self.shared;
         queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));
         notify.notify_one();
+
         let Some(cell) = self.supervisor.home().local_cell(self.supervisor.serial()) else {
             return;
         };
@@ -120,6 +121,7 @@ impl Reports {
             queue.waiting.push(report);
             std::mem::replace(&mut queue.is_notified, true)
         };
+
         notify.notify_one();
         if !was_notified {
             let _ = send_event(&self.supervisor, Reported);

@@ -1,8 +1,8 @@
 //! Holds a [`Reservation`] for each address of a child while the supervisor runs that child or is going to start it.
 
 use super::Supervisor;
-use super::adopted::ChildRecord;
 use super::child::ChildSpec;
+use super::record::ChildRecord;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -38,9 +38,8 @@ impl ChildRecord {
 
     /// Reserves the child's local name on the node of its next start. That lasts until the child runs on another.
     pub(super) fn reserve_name_on(&mut self, host: &NodeId, node: &Node, supervisor: &AnyPid) {
-        let (Some(name), Some(all)) = (&self.spec.names.local, &mut self.reservations) else {
-            return;
-        };
+        let Some(name) = &self.spec.names.local else { return };
+        let Some(all) = &mut self.reservations else { return };
         if host == node.name() || all.own.iter().any(|reservation| reservation.host() == Some(host))
         {
             return;
@@ -61,8 +60,8 @@ impl Supervisor {
     /// Takes over the reservations of exited descendants. Call this before the state machine forgets a pid through `input`.
     pub(super) fn inherit_reservations(&mut self, input: &Input) {
         if let Input::Started { key, .. } = input
-            && let Some(all) =
-                self.records.get_mut(key).and_then(|record| record.reservations.as_mut())
+            && let Some(record) = self.records.get_mut(key)
+            && let Some(all) = &mut record.reservations
         {
             all.inherited = Vec::new();
         }
@@ -90,8 +89,9 @@ impl Supervisor {
     /// A branch that is stopped on purpose may be started again, so its casts keep their time even if it had given up.
     pub(super) fn note_planned_stop(&mut self, about: Option<ChildKey>, input: &Input) {
         let Some(key) = about else { return };
-        let all = self.records.get_mut(&key).and_then(|record| record.reservations.as_mut());
-        let Some((all, child)) = all.zip(self.state.children().get(key)) else { return };
+        let Some(record) = self.records.get_mut(&key) else { return };
+        let Some(all) = &mut record.reservations else { return };
+        let Some(child) = self.state.children().get(key) else { return };
 
         if matches!(input, Input::Requested(_, Request::Terminate(_)))
             || matches!(child.status, ChildStatus::Stopping { .. })
@@ -123,7 +123,7 @@ impl Supervisor {
 
         if self.state.affects_all() && !self.state.is_busy(key) {
             self.update_all_reservations(node);
-        } else {
+        } else if self.records.get(&key).is_some_and(|record| record.reservations.is_some()) {
             self.set_reservations(key, self.runs_elsewhere(key, node), node);
         }
     }
@@ -140,9 +140,13 @@ impl Supervisor {
 
     /// Whether the child is a standby for an instance of another supervisor.
     fn runs_elsewhere(&self, key: ChildKey, node: &Node) -> bool {
-        let owner =
-            || node.registry()?.owner(node, self.records.get(&key)?.spec.name_in_cluster()?);
-        self.state.children().get(key).is_some_and(|child| child.is_standby()) && owner().is_some()
+        if !self.state.children().get(key).is_some_and(|child| child.is_standby()) {
+            return false;
+        }
+
+        let Some(record) = self.records.get(&key) else { return false };
+        let Some(name) = record.spec.name_in_cluster() else { return false };
+        node.registry().is_some_and(|names| names.owner(node, name).is_some())
     }
 
     fn set_reservations(&mut self, key: ChildKey, runs_elsewhere: bool, node: &Node) {

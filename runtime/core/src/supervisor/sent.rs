@@ -13,6 +13,7 @@ use crate::life::spawn::encoded::{EncodedArgs, spawn_encoded_on};
 use crate::life::spawn::names::SpawnNames;
 use crate::node::registry::OnConflict;
 use crate::proto::supervision::{Backoff, Restart, Shutdown};
+use crate::remote::carrier::BoxFuture;
 
 /// A [`ChildSpec`] as it is sent to another node, with encoded arguments.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,11 +47,11 @@ impl ChildSpec {
             Some(Placement::Spread) => SentPlacement::Spread,
             Some(Placement::Choose(_)) | None => return Err(StartChildError::StaysHere),
         };
-        let encode = self
-            .encode
-            .as_ref()
-            .filter(|_| self.on_conflict == OnConflict::Exit && !self.may_start_pending);
-        let encode = encode.ok_or(StartChildError::StaysHere)?;
+        if self.on_conflict != OnConflict::Exit || self.may_start_pending {
+            return Err(StartChildError::StaysHere);
+        }
+
+        let encode = self.encode.as_ref().ok_or(StartChildError::StaysHere)?;
         let (name, group) = self.names.encode().ok_or(StartChildError::StaysHere)?;
         Ok(SentSpec {
             id: self.id.clone(),
@@ -82,16 +83,16 @@ impl SentSpec {
         };
         let type_name = self.child.type_name.clone();
         let child = Arc::new(self.child);
-        let start =
-            move |child_start: ChildStart| -> crate::remote::carrier::BoxFuture<'static, _> {
-                let child = Arc::clone(&child);
-                let from = child_start.node.peer(&from);
-                Box::pin(async move {
-                    let ChildStart { node, target, options, .. } = child_start;
-                    let target = target.unwrap_or_else(|| node.name().clone());
-                    spawn_encoded_on(&node, &target, (&child, &from), options).await
-                })
-            };
+        let start = move |child_start: ChildStart| -> BoxFuture<'static, _> {
+            let child = Arc::clone(&child);
+            let from = child_start.node.peer(&from);
+            Box::pin(async move {
+                let ChildStart { node, target, options, .. } = child_start;
+                let target = target.unwrap_or_else(|| node.name().clone());
+                spawn_encoded_on(&node, &target, (&child, &from), options).await
+            })
+        };
+
         ChildSpec {
             id: self.id,
             restart: self.restart,

@@ -1,5 +1,5 @@
-//! The driver of the standby election (`proto::supervision::turns`). It publishes the supervisor as a candidate for the
-//! cluster names of its children, watches those names, and starts a standby when its turn has come.
+//! The driver of the standby election (`proto::supervision::election`). It publishes the supervisor as a candidate for the
+//! cluster names of its children, watches those names, and starts a standby when it is elected.
 
 use super::Supervisor;
 use super::reports::Report;
@@ -27,25 +27,39 @@ pub(super) struct WatchedName {
 }
 
 impl Supervisor {
-    /// Fails with `NameTaken` if the child has a cluster name and it is not this supervisor's turn to start it.
-    pub(super) fn check_turn(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
-        let name = self.cluster_name_of(key);
-        let Some((name, names)) = name.zip(cx.node().registry()) else { return Ok(()) };
-        let is_our_turn = if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
-            false
-        } else if !self.state.must_wait_for_turn(key) {
-            // A previous owner whose restart has failed, or that keeps crashing, yields to the candidates
-            // ahead of it. If there are none, its normal restart rules continue to apply.
-            let has_failed = self.state.is_restarting(key)
-                && matches!(self.turns.standing(key), Some(Standing::Unfit | Standing::Yielding));
-            !(has_failed
-                && matches!(self.observe_name(key, names, cx), Some(Sight::Free { rank: 1.., .. })))
+    /// Fails with `NameTaken` if the child has a cluster name, and the election does not let this supervisor start it.
+    pub(super) fn check_elected(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
+        let Some(name) = self.cluster_name_of(key) else { return Ok(()) };
+        let Some(names) = cx.node().registry() else { return Ok(()) };
+        if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
+            return Err(SpawnError::NameTaken(name));
+        }
+
+        let is_elected = if !self.state.needs_election(key) {
+            !self.yields_after_failure(key, names, cx)
         } else if self.watched_names.contains_key(&key) {
             self.check_name(key, cx)
         } else {
+            // This supervisor is not a candidate yet, so it starts the child only if there is no other.
             names.candidates(cx.node(), &name).is_empty() && !cx.node().is_leaving()
         };
-        if is_our_turn { Ok(()) } else { Err(SpawnError::NameTaken(name)) }
+        if is_elected { Ok(()) } else { Err(SpawnError::NameTaken(name)) }
+    }
+
+    /// A previous owner whose restart has failed, or that keeps crashing, yields to the candidates ahead of it. If there
+    /// are none, its normal restart rules continue to apply.
+    fn yields_after_failure(
+        &mut self,
+        key: ChildKey,
+        names: &dyn RegistryPort,
+        cx: &Cx<Self>,
+    ) -> bool {
+        let has_failed =
+            matches!(self.election.standing(key), Some(Standing::Unfit | Standing::Yielding));
+        if !has_failed || !self.state.is_restarting(key) {
+            return false;
+        }
+        matches!(self.observe_name(key, names, cx), Some(Sight::Free { rank, .. }) if rank > 0)
     }
 
     /// Updates the election with the outcome of a start. Call this before passing the outcome to the state machine.
@@ -59,15 +73,17 @@ impl Supervisor {
             self.become_candidate(key, cx);
             self.note_run(key, pid);
         } else if is_taken {
-            if self.become_candidate(key, cx) && self.state.must_wait_for_turn(key) {
+            let is_new_candidate = self.become_candidate(key, cx);
+            if is_new_candidate && self.state.needs_election(key) {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 let child = self.id_of(key);
                 tracing::info!(%node, %supervisor, child, "another actor holds the singleton's name, or the name was not granted: this child waits as a standby");
             }
         } else {
-            let backoff = self.records.get(&key).and_then(|it| it.spec.backoff.as_deref().copied());
-            self.turns.note_failed_with(self.started.elapsed(), key, backoff);
+            let backoff =
+                self.records.get(&key).and_then(|record| record.spec.backoff.as_deref().copied());
+            self.election.note_failed_with(self.started.elapsed(), key, backoff);
         }
     }
 
@@ -77,22 +93,23 @@ impl Supervisor {
         let node = cx.node().name();
         let child = self.id_of(key);
         tracing::warn!(%node, supervisor = %cx.pid(), child, "a singleton keeps crashing on its queued casts: a standby takes over if there is one");
-        self.turns.note_failed(self.started.elapsed(), key);
+
+        self.election.note_failed(self.started.elapsed(), key);
         self.check_name(key, cx);
     }
 
-    /// Gives the standbys a turn if a singleton with a backoff keeps crashing, because this supervisor will never give up.
+    /// Lets the standbys try if a singleton with a backoff keeps crashing, because this supervisor will never give up.
     pub(super) fn fail_over_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
         if !self.rules.counts_failed_starts
-            && self.turns.standing(key) == Some(Standing::Holder)
+            && self.election.standing(key) == Some(Standing::Holder)
             && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
         {
-            self.turns.note_failed(self.started.elapsed(), key);
+            self.election.note_failed(self.started.elapsed(), key);
             self.check_name(key, cx);
         }
     }
 
-    /// Starts a standby if its turn has come.
+    /// Starts a standby if this supervisor is elected.
     pub(super) fn start_standby_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
         if self.check_name(key, cx) {
             self.handle_input(Input::NameFreed { key }, cx);
@@ -105,9 +122,11 @@ impl Supervisor {
         if self.watched_names.is_empty() {
             return;
         }
-        let mut keys: Vec<_> = match self.state.affects_all() {
-            true => self.watched_names.keys().copied().collect(),
-            false => about.into_iter().collect(),
+
+        let mut keys: Vec<_> = if self.state.affects_all() {
+            self.watched_names.keys().copied().collect()
+        } else {
+            about.into_iter().collect()
         };
         keys.retain(|key| !self.state.wants(*key) && !self.owes_outcome(*key));
         for key in keys {
@@ -123,37 +142,38 @@ impl Supervisor {
 
     pub(super) fn withdraw(&mut self, key: ChildKey) {
         self.watched_names.remove(&key);
-        self.turns.leave(key);
+        self.election.leave(key);
     }
 
-    /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether it is this supervisor's
-    /// turn to start the child.
+    /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether this supervisor is
+    /// elected to start the child.
     pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
         self.note_own_release(key, cx);
         if self.has_finished(key) {
             self.check_finished_name(key, cx);
             return false;
         }
-        let Some(sight) = cx.node().registry().and_then(|names| self.observe_name(key, names, cx))
-        else {
-            return false;
-        };
+
+        let Some(names) = cx.node().registry() else { return false };
+        let Some(sight) = self.observe_name(key, names, cx) else { return false };
         if cx.node().is_past_requests(Phase::Move) && !self.owes_outcome(key) {
             self.withdraw(key);
             return false;
         }
+
         let now = self.started.elapsed();
-        let has_strong_name = self.records.get(&key).is_some_and(|it| it.spec.has_strong_name());
-        let is_unable =
-            has_strong_name && cx.node().registry().is_some_and(|it| !it.can_grant(cx.node()));
-        let is_our_turn = if is_unable {
-            self.turns.look_while_unable(now, key, sight);
+        let has_strong_name =
+            self.records.get(&key).is_some_and(|record| record.spec.has_strong_name());
+        let is_unable = has_strong_name && !names.can_grant(cx.node());
+        let is_elected = if is_unable {
+            self.election.look_while_unable(now, key, sight);
             false
         } else {
-            self.turns.look(now, key, sight)
+            self.election.look(now, key, sight)
         };
-        if let Some((watched, standing)) =
-            self.watched_names.get_mut(&key).zip(self.turns.standing(key))
+
+        if let Some(watched) = self.watched_names.get_mut(&key)
+            && let Some(standing) = self.election.standing(key)
         {
             watched.candidacy.publish(standing as u8);
         }
@@ -166,9 +186,10 @@ impl Supervisor {
             self.reports.push(Report::FinishedElsewhere(key));
             return false;
         }
-        is_our_turn
+        is_elected
     }
 
+    /// Looks up a child's cluster name in the registry. Returns `None` if this supervisor is not a candidate for it.
     fn observe_name(
         &mut self,
         key: ChildKey,
@@ -178,17 +199,23 @@ impl Supervisor {
         let WatchedName { name, owner: last, .. } = self.watched_names.get_mut(&key)?;
         let node = cx.node();
         let Some(owner) = names.owner(node, name) else {
-            let standing = self.turns.standing(key).unwrap_or(Standing::Ready);
+            let standing = self.election.standing(key).unwrap_or(Standing::Ready);
             let me = (self.reports.supervisor(), standing);
             let rank = Turns::rank(name, me, &names.candidates(node, name));
-            let last = last.as_ref().filter(|last| !last.is_local());
-            let is_lost = last.is_some_and(|last| node.has_lost(last.instance()));
-            let maybe_alive = last.filter(|last| is_lost || node.is_alive(last));
-            if maybe_alive.is_some_and(|last| names.is_in_doubt(node, name, last.instance())) {
+
+            // A last owner on another node may still be running, although its name is not visible here.
+            let last = match last {
+                Some(last) if !last.is_local() => &*last,
+                Some(_) | None => return Some(Sight::Free { rank, is_lost: false }),
+            };
+            let is_lost = node.has_lost(last.instance());
+            let may_be_alive = is_lost || node.is_alive(last);
+            if may_be_alive && names.is_in_doubt(node, name, last.instance()) {
                 return Some(Sight::InDoubt);
             }
             return Some(Sight::Free { rank, is_lost });
         };
+
         let child = self.state.children().get(key)?;
         let sight = match child.status.pid() {
             Some(pid) if *pid == owner => Sight::Own,
@@ -203,15 +230,19 @@ impl Supervisor {
 
     /// Makes the supervisor a candidate for a child's cluster name. Returns whether it has become a new candidate.
     pub(super) fn become_candidate(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
-        let is_new = |_: &String| !self.watched_names.contains_key(&key) && !cx.node().is_leaving();
-        let name = self.cluster_name_of(key).filter(is_new);
-        let Some((name, names)) = name.zip(cx.node().registry()) else { return false };
+        let Some(name) = self.cluster_name_of(key) else { return false };
+        let Some(names) = cx.node().registry() else { return false };
+        if self.watched_names.contains_key(&key) || cx.node().is_leaving() {
+            return false;
+        }
+
         let reports = self.reports.clone();
         let on_change = Box::new(move || reports.push(Report::OwnerChanged(key)));
         let Some(candidacy) = names.stand(cx.node(), &name, self.reports.supervisor(), on_change)
         else {
             return false;
         };
+
         let watched = WatchedName {
             name,
             candidacy,
@@ -221,7 +252,7 @@ impl Supervisor {
             was_interrupted: false,
         };
         self.watched_names.insert(key, watched);
-        self.turns.enter(self.started.elapsed(), key);
+        self.election.enter(self.started.elapsed(), key);
         true
     }
 

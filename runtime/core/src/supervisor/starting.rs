@@ -6,17 +6,17 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::adopted::ChildRecord;
 use super::child::ChildStart;
 use super::handover::Slot;
 use super::performing::record_in_journal;
 use super::placement::{Assignment, SessionId, session_with};
+use super::record::ChildRecord;
 use super::{Supervisor, failures, inline};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
@@ -33,7 +33,7 @@ impl Supervisor {
     /// Starts a child on the node that its placement chooses.
     pub(super) fn start_child_task(&mut self, key: ChildKey, cx: &Cx<Self>) {
         self.release_assignment(key);
-        match self.check_turn(key, cx).and_then(|()| self.choose_node(key, cx)) {
+        match self.check_elected(key, cx).and_then(|()| self.choose_node(key, cx)) {
             Ok(target) => self.start_on_node(key, target, cx),
             Err(error) => self.reports.reporter(key).report(Err(error)),
         }
@@ -42,41 +42,17 @@ impl Supervisor {
     /// Handles the outcome of a start.
     pub(super) fn on_start_report(&mut self, key: ChildKey, mut report: Input, cx: &Cx<Self>) {
         let is_wanted = self.cancels.remove(&key).is_some();
-        let is_own_attempt = !self.state.is_requested(key);
         if let Input::StartFailed { error, .. } = &mut report {
             if is_wanted && self.start_elsewhere(key, error, cx) {
                 return;
             }
-            // The supervisor waits for another node, but not for its own, and not while its own is shutting down.
-            if let Some(record) = self.records.get(&key).filter(|it| it.spec.is_placed())
-                && is_own_attempt
-            {
-                let name = record.spec.type_name.to_string();
-                match (&*error, cx.node().is_leaving()) {
-                    (SpawnError::ShuttingDown, false) => *error = SpawnError::NoPlace { name },
-                    (SpawnError::NoPlace { .. } | SpawnError::NoConnection(_), true) => {
-                        *error = SpawnError::ShuttingDown;
-                    }
-                    _ => {}
-                }
-            }
-            // Only a taken cluster name makes a singleton a standby.
-            let cluster_name = self.records.get(&key).and_then(|it| it.spec.name_in_cluster());
-            if is_own_attempt
-                && matches!((&*error, cluster_name), (SpawnError::NameTaken(taken), Some(name)) if taken != name)
-            {
-                *error = SpawnError::InitFailed(ExitReason::error(&*error));
-            }
-            // The child has lost its name while its `init` was loading the saved state.
-            if let (SpawnError::InitFailed(reason), Some(name)) = (&*error, cluster_name)
-                && reason.kind() == ExitReason::REPLACED
-            {
-                *error = SpawnError::NameTaken(name.to_owned());
-            }
+
+            self.reinterpret_error(key, error, cx);
             if self.runs_once_elsewhere(key, error, cx) {
                 report = Input::Ignored { key };
             }
         }
+
         self.note_start(key, &report, cx);
         let failure = self.note_outcome(key, &report, cx);
         self.handle_input(report, cx);
@@ -84,6 +60,37 @@ impl Supervisor {
             self.log_failure(key, &failure, cx);
         }
         self.check_name(key, cx);
+    }
+
+    /// Replaces the error of a start with the one on which the state machine must act.
+    fn reinterpret_error(&self, key: ChildKey, error: &mut SpawnError, cx: &Cx<Self>) {
+        let Some(ChildRecord { spec, .. }) = self.records.get(&key) else { return };
+        let is_own_attempt = !self.state.is_requested(key);
+
+        // The supervisor waits for another node, but not for its own, and not while its own is shutting down.
+        if is_own_attempt && spec.is_placed() {
+            if cx.node().is_leaving() {
+                if matches!(error, SpawnError::NoPlace { .. } | SpawnError::NoConnection(_)) {
+                    *error = SpawnError::ShuttingDown;
+                }
+            } else if *error == SpawnError::ShuttingDown {
+                *error = SpawnError::NoPlace { name: spec.type_name.to_string() };
+            }
+        }
+
+        // Only a taken cluster name makes a singleton a standby.
+        let Some(cluster_name) = spec.name_in_cluster() else { return };
+        if is_own_attempt && matches!(&*error, SpawnError::NameTaken(name) if name != cluster_name)
+        {
+            *error = SpawnError::InitFailed(ExitReason::error(&*error));
+        }
+
+        // The child has lost its name while its `init` was loading the saved state.
+        if let SpawnError::InitFailed(reason) = &*error
+            && reason.kind() == ExitReason::REPLACED
+        {
+            *error = SpawnError::NameTaken(cluster_name.to_owned());
+        }
     }
 
     /// Removes a child from the count of the node to which it was assigned.
@@ -100,51 +107,41 @@ impl Supervisor {
     /// if an initial child fails, until that child has failed on each node that its placement chooses.
     fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
         let node = cx.node();
-        let Some(record) = self.records.get_mut(&key).filter(|it| it.spec.is_placed()) else {
+        let Some(record) = self.records.get_mut(&key) else { return false };
+        if !record.spec.is_placed() || record.spec.is_cluster_name_taken(error) {
             return false;
-        };
+        }
         let Some(Assignment { node: peer, session }) = record.assignment.clone() else {
             return false;
         };
-        let is_closing = |session: &SessionId| !node.has_lost(&session.peer);
-        let leaving = if *error == SpawnError::ShuttingDown {
-            session.or_else(|| session_with(node, &peer))
-        } else if let SpawnError::NoConnection(_) = error {
-            session.filter(is_closing)
-        } else if matches!(error, SpawnError::NameTaken(name) if record.spec.name_in_cluster() == Some(name))
-        {
-            return false;
+
+        // Record the failure, so that the placement avoids this node.
+        let leaving = if matches!(error, SpawnError::ShuttingDown | SpawnError::NoConnection(_)) {
+            let Some(session) = leaving_session(node, &peer, session, error) else { return false };
+            self.placements.note_leaving(node, session.clone());
+            Some(session)
         } else {
-            failures::note_failed(
-                node,
-                &record.spec.type_name,
-                &peer,
-                self.state.is_requested(key),
-            );
+            let is_requested = self.state.is_requested(key);
+            failures::note_failed(node, &record.spec.type_name, &peer, is_requested);
             if !self.state.is_initializing() {
                 return false;
             }
             record.setbacks.get_or_insert_default().tried.push(peer.clone());
             None
         };
-        if let Some(session) = &leaving {
-            self.placements.note_leaving(node, session.clone());
-        } else if matches!(error, SpawnError::ShuttingDown | SpawnError::NoConnection(_)) {
-            return false;
-        }
+
         self.release_assignment(key);
         let Ok(Some(target)) = self.choose_node(key, cx) else { return false };
-        let is_newer =
-            |left: &SessionId| node.connected_instance(&peer).is_some_and(|it| it != left.peer);
-        let setbacks = self.records.get(&key).and_then(|record| record.setbacks.as_ref());
-        if (target == peer && !leaving.as_ref().is_some_and(is_newer))
-            || setbacks.is_some_and(|it| it.tried.contains(&target))
-            || self.placements.is_leaving(node, &target)
-        {
+        if target == peer && !leaving.as_ref().is_some_and(|session| has_restarted(node, session)) {
             return false;
         }
+        if self.has_tried(key, &target) || self.placements.is_leaving(node, &target) {
+            return false;
+        }
+
         let child = self.id_of(key);
-        let (supervisor, node) = (cx.pid(), node.name());
+        let supervisor = cx.pid();
+        let node = node.name();
         if leaving.is_some() {
             tracing::info!(%node, %supervisor, child, %peer, "the child's node is shutting down: starting the child on another node");
         } else {
@@ -154,28 +151,39 @@ impl Supervisor {
         true
     }
 
+    /// Whether the child's first start has already failed on this node.
+    fn has_tried(&self, key: ChildKey, target: &NodeId) -> bool {
+        let Some(record) = self.records.get(&key) else { return false };
+        record.setbacks.as_ref().is_some_and(|setbacks| setbacks.tried.contains(target))
+    }
+
     /// Chooses the node on which to start a child. Returns `None` for a child without a placement.
     fn choose_node(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<Option<NodeId>, SpawnError> {
         let Some(ChildRecord { spec, setbacks, .. }) = self.records.get_mut(&key) else {
             return Ok(None);
         };
         let Some(placement) = &spec.placement else { return Ok(None) };
-        let found = placement.find(cx.node(), &spec.type_name, &self.placements);
-        let found = found.unwrap_or_else(|panic| {
-            setbacks.get_or_insert_default().panic = Some(panic);
-            None
-        });
-        found.map(Some).ok_or_else(|| SpawnError::NoPlace { name: spec.type_name.to_string() })
+
+        match placement.find(cx.node(), &spec.type_name, &self.placements) {
+            Ok(Some(target)) => return Ok(Some(target)),
+            Ok(None) => {}
+            Err(panic) => setbacks.get_or_insert_default().panic = Some(panic),
+        }
+        Err(SpawnError::NoPlace { name: spec.type_name.to_string() })
     }
 
+    /// Spawns the task that starts a child. `target` is `None` for a child without a placement.
     fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
         let reporter = self.reports.reporter(key);
         let runs_once = self.can_finish(key)
-            && (self.state.is_initializing() || self.state.must_wait_for_turn(key));
+            && (self.state.is_initializing() || self.state.needs_election(key));
         let Some(record) = self.records.get_mut(&key) else { return };
-        let restarted_id = self.state.is_restarting(key).then(|| record.spec.id.clone());
+        let restarted_id =
+            if self.state.is_restarting(key) { Some(record.spec.id.clone()) } else { None };
         let lost = record.lost_instance();
-        let is_local = lost.is_none() && target.as_ref().is_none_or(|it| it == cx.node().name());
+        let is_local =
+            lost.is_none() && target.as_ref().is_none_or(|target| target == cx.node().name());
+
         let mut child_start = ChildStart {
             node: cx.node().clone(),
             target: target.clone(),
@@ -184,12 +192,14 @@ impl Supervisor {
                 || (self.rules.is_restart && self.state.is_initializing()),
         };
         child_start.options.runs_once = runs_once;
+
         if let Some(node) = target {
             self.placements.add(node.clone());
             record.reserve_name_on(&node, cx.node(), self.reports.supervisor());
             let session = session_with(cx.node(), &node);
             record.assignment = Some(Assignment { node, session });
         }
+
         let (cancel, cancelled) = oneshot::channel();
         self.cancels.insert(key, cancel);
         let start = Arc::clone(&record.spec.start);
@@ -204,20 +214,47 @@ impl Supervisor {
                 start(child_start).await
             };
             let outcome = start_unless_cancelled(&node, start, cancelled).await;
+
             // The start logs its own success, because the supervisor may read the report much later.
-            if let (Ok(pid), Some(child)) = (&outcome, &restarted_id) {
+            if let Ok(pid) = &outcome
+                && let Some(child) = &restarted_id
+            {
                 log_restart(&node, reporter.supervisor(), child, pid);
             }
             reporter.report(outcome);
         };
+
         if is_local {
-            let (node, supervisor) = (cx.node().clone(), self.reports.supervisor().clone());
+            let node = cx.node().clone();
+            let supervisor = self.reports.supervisor().clone();
             let on_panic = move |reason: &ExitReason| report_panic(&node, &supervisor, reason);
             cx.node().run(async move { inline::run(starting, on_panic) });
         } else {
             cx.node().run(starting);
         }
     }
+}
+
+/// Returns the session to avoid after a start has failed with `ShuttingDown` or `NoConnection`. `assigned` is the one
+/// that was open when the start began.
+fn leaving_session(
+    node: &Node,
+    peer: &NodeId,
+    assigned: Option<SessionId>,
+    error: &SpawnError,
+) -> Option<SessionId> {
+    if *error == SpawnError::ShuttingDown {
+        return assigned.or_else(|| session_with(node, peer));
+    }
+
+    // The session is closing in order, unless its node is lost.
+    let session = assigned?;
+    if node.has_lost(&session.peer) { None } else { Some(session) }
+}
+
+/// Whether another incarnation of the session's peer is connected.
+fn has_restarted(node: &Node, session: &SessionId) -> bool {
+    node.connected_instance(&session.peer.node).is_some_and(|current| current != session.peer)
 }
 
 /// Waits for instances whose sessions were lost, because they may still be stopping. An instance is not waited for if its
@@ -229,6 +266,7 @@ pub(super) async fn wait_for_lost_instances(node: &Node, pids: Vec<AnyPid>) {
         }
     };
     node.timeout(LOST_NODE_WAIT, reconnecting).await;
+
     for pid in &pids {
         node.wait_if_exiting(pid).await;
     }
@@ -266,14 +304,15 @@ async fn start_unless_cancelled(
             Ok(Shutdown::Infinity) => std::future::pending().await,
         }
     };
+
     let mut start = pin!(start);
     let mut given_up = pin!(given_up);
     poll_fn(|cx| {
         if let Poll::Ready(outcome) = start.as_mut().poll(cx) {
             return Poll::Ready(outcome);
         }
-        let failed = |()| Err(SpawnError::InitFailed(ExitReason::Killed));
-        given_up.as_mut().poll(cx).map(failed)
+        ready!(given_up.as_mut().poll(cx));
+        Poll::Ready(Err(SpawnError::InitFailed(ExitReason::Killed)))
     })
     .await
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::children::{ChildKey, ChildStatus};
 use super::rules::{ChildRules, Strategy};
 use super::shutdown::{ExitCause, Phase};
-use super::tracks::{ChildSelector, Operation, Purpose, Request, TrackKey, Work};
+use super::tracks::{ChildSelector, Operation, Purpose, Queued, Request, TrackKey, Work};
 use super::{Answer, Outbox, Output, State};
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
@@ -24,6 +24,7 @@ impl State {
         if let Err(error) = self.rules.check_all(&rules) {
             return self.shut_down(ExitReason::error(error), ExitCause::BadSpec, outbox);
         }
+
         let starts: VecDeque<_> = children.iter().map(|(key, _)| *key).collect();
         for (key, rules) in children {
             self.children.add(key, rules);
@@ -71,6 +72,7 @@ impl State {
     pub(super) fn begin_stop(&mut self, key: ChildKey, outbox: &mut Outbox) -> bool {
         let Some(child) = self.children.get(key) else { return false };
         let ChildStatus::Running { pid, .. } = child.status.clone() else { return false };
+
         let shutdown = child.rules.shutdown;
         self.children.set_status(key, ChildStatus::Stopping { pid: pid.clone() });
         outbox.push(Output::Stop { key, pid, shutdown });
@@ -84,6 +86,7 @@ impl State {
         if let ChildStatus::Waiting { at } = child.status {
             self.delayed_restarts.remove(&(at, key));
         }
+
         if child.is_temporary() || self.rules.strategy == Strategy::Dynamic {
             return self.forget(key, outbox);
         }
@@ -105,6 +108,7 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
+
         self.children.set_last_pid(key, &pid);
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
@@ -112,6 +116,7 @@ impl State {
             child.is_pending = false;
             child.is_drained = false;
         }
+
         if self.phase.is_shutting_down() {
             return self.continue_shutdown(Some(key), outbox);
         }
@@ -124,6 +129,7 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
+
         let track = self.track_of(key);
         self.mark_stopped(key, outbox);
         if self.phase.is_shutting_down() {
@@ -143,15 +149,18 @@ impl State {
         if !self.is_starting(key) {
             return;
         }
+
         self.children.set_status(key, ChildStatus::Stopped);
         if self.phase.is_shutting_down() {
             return self.continue_shutdown(Some(key), outbox);
         }
+
         let track = self.track_of(key);
         let is_grouped = self.rules.strategy.is_grouped();
         let Some(operation) = self.tracks.operation_mut(track) else { return };
         let Some(child) = self.children.get_mut(key) else { return };
 
+        // Decide whether the child is now pending or a standby.
         let is_first = matches!(operation.purpose, Purpose::Init | Purpose::Add(_));
         let pending_pid = if is_first { child.pid_if_starts_pending(&error) } else { None };
         if pending_pid.is_some() {
@@ -165,15 +174,15 @@ impl State {
         }
 
         match operation.purpose {
-            Purpose::Init if !(child.is_standby() || child.is_pending) => {
+            Purpose::Init if !child.is_standby() && !child.is_pending => {
                 let why = format_args!("the child {:?} did not start: {error}", child.label());
                 let reason = ExitReason::error(why);
                 let lacks_node =
                     matches!(error, SpawnError::NoPlace { .. } | SpawnError::NoConnection(_));
-                if !(lacks_node && self.wait_for_first_node(now, key)) {
-                    self.shut_down(reason, ExitCause::StartFailed, outbox);
+                if lacks_node && self.wait_for_first_node(now, key) {
+                    return;
                 }
-                return;
+                return self.shut_down(reason, ExitCause::StartFailed, outbox);
             }
             Purpose::Add(_) if pending_pid.is_none() => {
                 self.answer(track, Answer::Failed(error), outbox);
@@ -189,6 +198,7 @@ impl State {
                 if is_grouped || !matches!(operation.purpose, Purpose::Init) {
                     operation.starts.clear();
                 }
+
                 self.children.set_status(key, ChildStatus::Retrying);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));
@@ -213,6 +223,7 @@ impl State {
         if self.children.get(key).is_none_or(|child| child.status != stopping) {
             return;
         }
+
         let track = self.track_of(key);
         self.mark_stopped(key, outbox);
         if self.phase.is_shutting_down() {
@@ -238,14 +249,17 @@ impl State {
             }
             Purpose::Restart | Purpose::Add(_) | Purpose::StartAgain(_) => {}
         }
-        for (sequence, work) in done.into_waiting() {
+
+        for Queued { sequence, work } in done.waiting {
             self.dispatch(now, sequence, work, outbox);
         }
     }
 
+    /// Answers the caller that has requested the operation on a track, if there is one.
     fn answer(&mut self, track: TrackKey, answer: Answer, outbox: &mut Outbox) {
-        let purpose = self.tracks.operation(track).map(|operation| operation.purpose);
-        if let Some(request_id) = purpose.and_then(Purpose::request_id) {
+        if let Some(operation) = self.tracks.operation(track)
+            && let Some(request_id) = operation.purpose.request_id()
+        {
             outbox.push(Output::Answer { request_id, answer });
         }
     }
@@ -283,7 +297,8 @@ impl State {
             ChildSelector::Id(id) => self.children.by_id(id),
             ChildSelector::Pid(pid) => self.children.by_pid(pid),
             ChildSelector::Found { key, .. } => {
-                (self.children.get(*key)?.status != ChildStatus::Stopped).then_some(*key)
+                let is_stopped = self.children.get(*key)?.status == ChildStatus::Stopped;
+                if is_stopped { None } else { Some(*key) }
             }
         }
     }

@@ -8,13 +8,6 @@ use super::rules::{ChildError, ChildRules, Strategy};
 use super::tracks::{ChildSelector, Purpose, Request, RequestId, Work};
 use super::{Answer, Outbox, Output, State};
 
-/// The action to take for a request that has passed its checks.
-enum Accepted {
-    Start(ChildKey, Purpose),
-    Stop(ChildKey),
-    Delete(ChildKey),
-}
-
 impl State {
     pub(super) fn on_requested(
         &mut self,
@@ -26,6 +19,8 @@ impl State {
         if self.phase.is_shutting_down() {
             return refuse(request_id, &request, ChildError::Ending, outbox);
         }
+
+        // Find the child now, because it may get a new pid while the request waits.
         if let Request::Terminate(ChildSelector::Pid(pid)) = &request
             && let Some(key) = self.children.by_last_pid(pid)
         {
@@ -38,6 +33,7 @@ impl State {
         if self.tracks.is_busy(self.track_for(&work)) && !self.tracks.has_room() {
             return refuse(request_id, request, ChildError::Busy, outbox);
         }
+
         self.cancel_start_for(request, outbox);
         self.dispatch(now, sequence, work, outbox);
     }
@@ -49,9 +45,10 @@ impl State {
         if self.is_initializing() {
             return;
         }
+
         let Some(key) = self.find(selector) else { return };
-        if let Some(child) =
-            self.children.get(key).filter(|child| child.status == ChildStatus::Starting)
+        if let Some(child) = self.children.get(key)
+            && child.status == ChildStatus::Starting
         {
             outbox.push(Output::Cancel { key, shutdown: child.rules.shutdown });
         }
@@ -65,57 +62,62 @@ impl State {
         request: Request,
         outbox: &mut Outbox,
     ) {
-        let accepted = match &request {
-            Request::Add(key, rules) => self
-                .add(*key, rules.clone())
-                .map(|()| Accepted::Start(*key, Purpose::Add(request_id))),
+        if let Err(error) = self.try_request(now, request_id, &request, outbox) {
+            refuse(request_id, &request, error, outbox);
+        }
+    }
+
+    /// Checks a request, and begins its operation. Nothing has changed if this fails.
+    fn try_request(
+        &mut self,
+        now: Duration,
+        request_id: RequestId,
+        request: &Request,
+        outbox: &mut Outbox,
+    ) -> Result<(), ChildError> {
+        match request {
+            Request::Add(key, rules) => {
+                self.add(*key, rules.clone())?;
+                self.start_one(now, *key, Purpose::Add(request_id), outbox);
+            }
+            Request::StartAgain(id) => {
+                let key = self.stopped_child(id)?;
+                self.start_one(now, key, Purpose::StartAgain(request_id), outbox);
+            }
             Request::Terminate(selector) => {
-                let missing = || match selector {
-                    ChildSelector::Id(label) | ChildSelector::Found { label, .. } => {
-                        ChildError::NotFound(label.clone())
-                    }
-                    ChildSelector::Pid(pid) => ChildError::NotFound(pid.to_string()),
-                };
-                self.find(selector).ok_or_else(missing).map(Accepted::Stop)
-            }
-            Request::StartAgain(id) => self
-                .stopped_child(id)
-                .map(|key| Accepted::Start(key, Purpose::StartAgain(request_id))),
-            Request::Delete(id) => self.stopped_child(id).map(Accepted::Delete),
-        };
-        match accepted {
-            Err(error) => refuse(request_id, &request, error, outbox),
-            Ok(Accepted::Delete(key)) => {
-                self.forget(key, outbox);
-                outbox.push(Output::Answer { request_id, answer: Answer::Done });
-            }
-            Ok(Accepted::Stop(key)) => {
+                let key =
+                    self.find(selector).ok_or_else(|| ChildError::NotFound(selector.label()))?;
                 let track = self.track_of(key);
                 let purpose = Purpose::Terminate(request_id);
                 self.start_operation(now, track, purpose, vec![key], VecDeque::new(), outbox);
             }
-            Ok(Accepted::Start(key, purpose)) => {
-                let track = self.track_of(key);
-                self.start_operation(
-                    now,
-                    track,
-                    purpose,
-                    Vec::new(),
-                    VecDeque::from([key]),
-                    outbox,
-                );
+            Request::Delete(id) => {
+                let key = self.stopped_child(id)?;
+                self.forget(key, outbox);
+                outbox.push(Output::Answer { request_id, answer: Answer::Done });
             }
         }
+        Ok(())
+    }
+
+    fn start_one(&mut self, now: Duration, key: ChildKey, purpose: Purpose, outbox: &mut Outbox) {
+        let track = self.track_of(key);
+        self.start_operation(now, track, purpose, Vec::new(), VecDeque::from([key]), outbox);
     }
 
     fn add(&mut self, key: ChildKey, rules: ChildRules) -> Result<(), ChildError> {
         self.rules.check_child(&rules)?;
-        if let Some(limit) = self.rules.children_max.filter(|limit| self.children.len() >= *limit) {
+        if let Some(limit) = self.rules.children_max
+            && self.children.len() >= limit
+        {
             return Err(ChildError::MaxChildren(limit));
         }
-        if let Some(id) = rules.id.as_deref().filter(|id| self.children.by_id(id).is_some()) {
+        if let Some(id) = rules.id.as_deref()
+            && self.children.by_id(id).is_some()
+        {
             return Err(ChildError::AlreadyPresent(id.to_owned()));
         }
+
         self.children.add(key, rules);
         Ok(())
     }
@@ -124,9 +126,9 @@ impl State {
         if self.rules.strategy == Strategy::Dynamic {
             return Err(ChildError::Dynamic);
         }
-        let key = self.children.by_id(id);
-        let found = key.and_then(|key| Some((key, self.children.get(key)?)));
-        let (key, child) = found.ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
+
+        let key = self.children.by_id(id).ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
+        let child = self.children.get(key).ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
         match child.status {
             ChildStatus::Stopped => Ok(key),
             ChildStatus::Retrying | ChildStatus::Waiting { .. } => {

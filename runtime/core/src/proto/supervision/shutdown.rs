@@ -65,24 +65,27 @@ impl State {
         if self.phase.is_shutting_down() {
             return;
         }
+
         self.delayed_restarts.clear();
         for track in self.tracks.clear_all() {
             if let Some(request_id) = track.operation.purpose.request_id() {
                 let answer = Answer::Refused(ChildError::Ending);
                 outbox.push(Output::Answer { request_id, answer });
             }
-            for (_, work) in track.into_waiting() {
-                if let Work::Request(request_id, request) = work {
+            for queued in track.waiting {
+                if let Work::Request(request_id, request) = queued.work {
                     refuse(request_id, &request, ChildError::Ending, outbox);
                 }
             }
         }
-        let remaining: Vec<_> = self.children.iter().map(|(key, _)| key).collect();
-        for (key, child) in
-            self.children.iter().filter(|(_, child)| child.status == ChildStatus::Starting)
-        {
-            outbox.push(Output::Cancel { key, shutdown: child.rules.shutdown });
+
+        for (key, child) in self.children.iter() {
+            if child.status == ChildStatus::Starting {
+                outbox.push(Output::Cancel { key, shutdown: child.rules.shutdown });
+            }
         }
+
+        let remaining = self.children.iter().map(|(key, _)| key).collect();
         self.phase = Phase::ShuttingDown { reason, cause, remaining };
         self.continue_shutdown(None, outbox);
     }
@@ -105,14 +108,18 @@ impl State {
         else {
             return;
         };
+
+        // A concurrent shutdown does not wait at a starting child, so it may have passed this one already.
         let is_concurrent = self.rules.stops_concurrently();
-        if let Some(key) = start_finished.filter(|_| is_concurrent) {
+        if is_concurrent && let Some(key) = start_finished {
             self.begin_stop(key, outbox);
         }
+
         let limit = if is_concurrent { STOP_BATCH_MAX } else { usize::MAX };
         for _ in 0..limit {
             let Some(key) = remaining.last().copied() else { break };
-            let in_transition = self.begin_stop(key, outbox)
+            let is_stopping = self.begin_stop(key, outbox);
+            let in_transition = is_stopping
                 || self.children.get(key).is_some_and(|child| child.status.is_in_transition());
             if in_transition && !is_concurrent {
                 break;
@@ -122,6 +129,7 @@ impl State {
             }
             remaining.pop();
         }
+
         if remaining.is_empty() && self.children.tally().in_transition == 0 {
             outbox.push(Output::Exit { reason, cause });
         } else {

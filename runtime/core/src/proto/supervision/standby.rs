@@ -2,7 +2,7 @@
 //!
 //! A child becomes a standby when it loses the name in a conflict, finds the name taken, or yields to a better candidate
 //! after a failure. It remains one until a start succeeds. Its attempts to start never count towards the restart intensity.
-//! They back off exponentially, but a standby starts immediately when the name is free and its turn has come (see `turns`).
+//! They back off exponentially, but a standby starts immediately when the name is free and it is elected (see `election`).
 //!
 //! This is our own design. OTP's supervisors count such attempts as restarts.
 
@@ -28,15 +28,16 @@ pub(super) fn backoff() -> Backoff {
 }
 
 impl State {
-    /// Whether the child's current start must wait for this supervisor's turn. That applies when a standby is
+    /// Whether the child's current start must wait until this supervisor is elected. That applies when a standby is
     /// restarted, and when the supervisor is initializing, because the child may then become a standby.
-    pub(crate) fn must_wait_for_turn(&self, key: ChildKey) -> bool {
+    pub(crate) fn needs_election(&self, key: ChildKey) -> bool {
         let Some(child) = self.children.get(key) else { return false };
-        let purpose = self.tracks.operation(self.track_of(key)).map(|operation| operation.purpose);
+        let purpose = self.purpose_of(key);
         let is_initial_start = matches!(purpose, Some(Purpose::Init)) && !child.is_temporary();
         let waits =
             is_initial_start || (child.is_standby() && matches!(purpose, Some(Purpose::Restart)));
-        // In a restart group, only the first child with a cluster name waits for its turn.
+
+        // In a restart group, only the first child with a cluster name is elected.
         waits && !self.has_earlier_sibling(key, |earlier| earlier.rules.has_cluster_name)
     }
 
@@ -73,17 +74,19 @@ impl State {
 
     /// Starts a standby immediately if it is only waiting for its delay to elapse.
     pub(super) fn on_name_freed(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
-        let standby = self.children.get(key).filter(|child| child.is_standby());
-        if let Some(ChildStatus::Waiting { at }) = standby.map(|child| &child.status) {
-            let sequence = self.tracks.next_sequence();
-            let due = Work::Due(key, *at);
-            self.dispatch(now, sequence, due, outbox);
+        let Some(child) = self.children.get(key) else { return };
+        if child.is_standby()
+            && let ChildStatus::Waiting { at } = child.status
+        {
+            self.submit(now, Work::Due(key, at), outbox);
         }
     }
 
     /// Makes a finished singleton a standby again, unless it has been terminated since.
     pub(super) fn resume_standby(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
-        if let Some(child) = self.children.get_mut(key).filter(|child| child.is_finished) {
+        if let Some(child) = self.children.get_mut(key)
+            && child.is_finished
+        {
             child.standby_attempts = Some(0);
             self.restart(now, key, outbox);
         }
@@ -116,6 +119,7 @@ impl Child {
         if !self.rules.has_cluster_name || self.is_temporary() {
             return;
         }
+
         if let SpawnError::NameTaken(_) = error {
             self.standby_attempts.get_or_insert(0);
         } else if matches!(error, SpawnError::InitFailed(reason) if reason.is_of_store()) {

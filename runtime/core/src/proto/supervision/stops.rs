@@ -88,11 +88,13 @@ impl Stops {
             Shutdown::After(time) => Some(now.saturating_add(time)),
             Shutdown::Infinity => None,
         };
-        outbox.push(if is_killed {
-            StopOutput::Kill { key, pid: pid.clone(), is_late: false }
+
+        if is_killed {
+            outbox.push(StopOutput::Kill { key, pid: pid.clone(), is_late: false });
         } else {
-            StopOutput::RequestStop { pid: pid.clone() }
-        });
+            outbox.push(StopOutput::RequestStop { pid: pid.clone() });
+        }
+
         if let Some(at) = due {
             self.due.insert((at, pid.clone()));
         }
@@ -104,6 +106,7 @@ impl Stops {
         let Some((pid, PendingStop { key, due, .. })) = self.pending.remove_entry(&pid) else {
             return;
         };
+
         if let Some(at) = due {
             self.due.remove(&(at, pid.clone()));
         }
@@ -116,19 +119,17 @@ impl Stops {
                 return;
             }
             let Some((_, pid)) = self.due.pop_first() else { return };
-            match self.pending.get_mut(&pid) {
-                Some(PendingStop { key, due, is_killed: is_killed @ false }) => {
-                    let at = now.saturating_add(KILL_TIME);
-                    *due = Some(at);
-                    *is_killed = true;
-                    outbox.push(StopOutput::Kill { key: *key, pid: pid.clone(), is_late: true });
-                    self.due.insert((at, pid));
-                }
-                Some(PendingStop { due, .. }) => {
-                    *due = None;
-                    outbox.push(StopOutput::Overdue { pid });
-                }
-                None => {}
+            let Some(stop) = self.pending.get_mut(&pid) else { continue };
+
+            if stop.is_killed {
+                stop.due = None;
+                outbox.push(StopOutput::Overdue { pid });
+            } else {
+                let at = now.saturating_add(KILL_TIME);
+                stop.due = Some(at);
+                stop.is_killed = true;
+                outbox.push(StopOutput::Kill { key: stop.key, pid: pid.clone(), is_late: true });
+                self.due.insert((at, pid));
             }
         }
     }

@@ -49,6 +49,16 @@ pub(crate) enum ChildSelector {
     },
 }
 
+impl ChildSelector {
+    /// The child's name in error messages.
+    pub(super) fn label(&self) -> String {
+        match self {
+            Self::Id(label) | Self::Found { label, .. } => label.clone(),
+            Self::Pid(pid) => pid.to_string(),
+        }
+    }
+}
+
 /// Identifies a track: `Some` for the track of one child, and `None` for the track that all children share.
 pub(super) type TrackKey = Option<ChildKey>;
 
@@ -105,13 +115,13 @@ impl Purpose {
 pub(super) struct Track {
     pub(super) operation: Operation,
     /// The queued work, sorted by its sequence number.
-    waiting: VecDeque<(u64, Work)>,
+    pub(super) waiting: VecDeque<Queued>,
 }
 
-impl Track {
-    pub(super) fn into_waiting(self) -> VecDeque<(u64, Work)> {
-        self.waiting
-    }
+#[derive(Debug)]
+pub(super) struct Queued {
+    pub(super) sequence: u64,
+    pub(super) work: Work,
 }
 
 /// The tracks that have an operation in progress.
@@ -151,12 +161,14 @@ impl Tracks {
         self.busy.contains_key(&track)
     }
 
-    /// Returns the child that is starting and the purpose of its start, if no track has anything else left to do.
-    pub(super) fn only_remaining_start(&self) -> Option<(ChildKey, Purpose)> {
-        let Track { operation, waiting } =
-            self.busy.values().next().filter(|_| self.busy.len() == 1)?;
-        let is_last = operation.starts.is_empty() && waiting.is_empty();
-        Some((operation.starting.filter(|_| is_last)?, operation.purpose))
+    /// Returns the operation in progress, if there is only one and no work waits for it.
+    pub(super) fn only_remaining_operation(&self) -> Option<&Operation> {
+        if self.busy.len() != 1 {
+            return None;
+        }
+
+        let track = self.busy.values().next()?;
+        if track.waiting.is_empty() { Some(&track.operation) } else { None }
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -166,15 +178,19 @@ impl Tracks {
     /// Queues work behind the operation in progress, in the order of its sequence number.
     pub(super) fn wait(&mut self, track: TrackKey, sequence: u64, work: Work) {
         let Some(track) = self.busy.get_mut(&track) else { return };
-        self.requests_waiting += usize::from(matches!(work, Work::Request(..)));
-        let at = track.waiting.partition_point(|(other, _)| *other < sequence);
-        track.waiting.insert(at, (sequence, work));
+        if matches!(work, Work::Request(..)) {
+            self.requests_waiting += 1;
+        }
+
+        let index = track.waiting.partition_point(|queued| queued.sequence < sequence);
+        track.waiting.insert(index, Queued { sequence, work });
     }
 
     /// Frees a track, and returns its operation and its queued work.
     pub(super) fn clear(&mut self, track: TrackKey) -> Option<Track> {
         let track = self.busy.remove(&track)?;
-        let requests = track.waiting.iter().filter(|(_, work)| matches!(work, Work::Request(..)));
+        let requests =
+            track.waiting.iter().filter(|queued| matches!(queued.work, Work::Request(..)));
         self.requests_waiting -= requests.count();
         Some(track)
     }

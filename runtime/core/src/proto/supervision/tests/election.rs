@@ -22,16 +22,16 @@ fn supervisor(number: usize) -> AnyPid {
 }
 
 fn standby() -> Turns<ChildKey> {
-    let mut turns = Turns::default();
-    turns.enter(Duration::ZERO, KEY);
-    turns
+    let mut election = Turns::default();
+    election.enter(Duration::ZERO, KEY);
+    election
 }
 
-/// Returns how many milliseconds after `from` the candidate's turn comes.
-fn wait(turns: &mut Turns<ChildKey>, from: u64, rank: u32, is_lost: bool) -> u128 {
+/// Returns how many milliseconds after `from` the candidate is elected.
+fn wait(election: &mut Turns<ChildKey>, from: u64, rank: u32, is_lost: bool) -> u128 {
     let mut now = ms(from);
-    while !turns.look(now, KEY, Sight::Free { rank, is_lost }) {
-        now = turns.deadline().unwrap();
+    while !election.look(now, KEY, Sight::Free { rank, is_lost }) {
+        now = election.deadline().unwrap();
     }
     (now - ms(from)).as_millis()
 }
@@ -45,27 +45,27 @@ fn a_candidate_waits_for_those_before_it_for_a_lost_node_and_until_it_is_known()
 
 #[test]
 fn an_owner_in_between_begins_the_turns_again_and_a_taken_name_costs_nothing() {
-    let mut turns = standby();
-    assert_eq!(wait(&mut turns, FREE_AT, 1, false), 2000);
-    turns.note_changed(KEY);
-    assert_eq!(wait(&mut turns, 2 * FREE_AT, 1, false), 2000);
-    assert!(!turns.look(ms(3 * FREE_AT), KEY, Sight::Taken));
-    assert_eq!(turns.deadline(), None);
+    let mut election = standby();
+    assert_eq!(wait(&mut election, FREE_AT, 1, false), 2000);
+    election.note_changed(KEY);
+    assert_eq!(wait(&mut election, 2 * FREE_AT, 1, false), 2000);
+    assert!(!election.look(ms(3 * FREE_AT), KEY, Sight::Taken));
+    assert_eq!(election.deadline(), None);
 }
 
 #[test]
 fn a_candidate_whose_starts_fail_pauses_longer_each_time_until_another_has_lasted() {
-    let mut turns = standby();
+    let mut election = standby();
     let mut now = FREE_AT;
     for pause in [1000, 2000, 4000] {
-        turns.note_failed(ms(now), KEY);
-        turns.look(ms(now), KEY, Sight::Taken);
-        assert_eq!(turns.standing(KEY), Some(Standing::Unfit));
-        assert_eq!(wait(&mut turns, now, 0, false), pause.into());
+        election.note_failed(ms(now), KEY);
+        election.look(ms(now), KEY, Sight::Taken);
+        assert_eq!(election.standing(KEY), Some(Standing::Unfit));
+        assert_eq!(wait(&mut election, now, 0, false), pause.into());
         now += pause;
     }
-    turns.look(ms(now + 30_000), KEY, Sight::Taken);
-    assert_eq!(turns.standing(KEY), Some(Standing::Ready));
+    election.look(ms(now + 30_000), KEY, Sight::Taken);
+    assert_eq!(election.standing(KEY), Some(Standing::Ready));
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn the_holder_comes_first_and_names_spread_over_the_others() {
     assert!((70..130).contains(&firsts), "{firsts}");
 }
 
-/// Goal: exactly one start succeeds, in the first turn that belongs to a working candidate.
+/// Goal: exactly one start succeeds, that of the first working candidate.
 /// Method: 2 to 7 candidates see the name become free up to 1.5 s apart, and see the last holder leave up to 200 ms after
 /// that. Some candidates are stuck, and start nothing. A claim takes 100 ms to reach the others.
 #[test]
@@ -99,15 +99,15 @@ fn one_candidate_starts_whenever_each_learns_of_the_exit() {
                 continue;
             }
             let mut now = ms(FREE_AT + random.below(1500) as u64);
-            let mut turns = standby();
+            let mut election = standby();
             let left_at = now + ms(random.below(200) as u64);
             loop {
                 let seen = if now < left_at { &all[..] } else { &all[..len] };
                 let rank = Turns::rank(&name, (me, Standing::Ready), seen);
-                if turns.look(now, KEY, Sight::Free { rank, is_lost }) {
+                if election.look(now, KEY, Sight::Free { rank, is_lost }) {
                     break starts.push(now);
                 }
-                now = turns.deadline().unwrap();
+                now = election.deadline().unwrap();
             }
         }
         let first = *starts.iter().min().unwrap();

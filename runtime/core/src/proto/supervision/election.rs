@@ -2,15 +2,15 @@
 //!
 //! The supervisors that have a child with a given cluster name are the *candidates* for that name. Each publishes its
 //! priority ([`Standing`]), and all of them sort the candidates in the same way: by priority, and then by a hash of the
-//! name and the node. A candidate with k others ahead of it starts the child once the name has been free for k turns.
-//! The election itself needs no messages.
+//! name and the node. A candidate with k others ahead of it is elected, and starts the child, once the name has been free
+//! for k times [`RANK_WAIT`]. The election itself needs no messages.
 //!
 //! The shards (slots) of keyed actors are assigned by the same rules.
 //!
-//! Invariant: if the candidates see the same set of candidates, and see the name become free less than one turn apart,
+//! Invariant: if the candidates see the same set of candidates, and see the name become free less than `RANK_WAIT` apart,
 //! only one of them starts the child. If two do start it, the name registry resolves the conflict.
 //!
-//! Standbys take turns, because a claim that all nodes must confirm stalls at one cut link.
+//! Standbys wait by rank, because a claim that all nodes must confirm stalls at one cut link.
 //!
 //! This is our own design. The order is that of rendezvous hashing.
 
@@ -23,7 +23,7 @@ use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
 /// How long a candidate waits for each candidate ahead of it. Nodes may detect a silent peer up to 2 s apart.
-pub(crate) const TURN: Duration = Duration::from_secs(2);
+pub(crate) const RANK_WAIT: Duration = Duration::from_secs(2);
 
 /// The extra time that all candidates wait if the owner's node was lost. After a connection reset, sessions are
 /// re-established within 250 ms, and the owner reappears with them.
@@ -45,7 +45,7 @@ const IN_DOUBT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// The candidate's child was the last owner of the name, and has just failed, or its node cannot get a strong name. All others
-    /// get a turn first.
+    /// may try first.
     Yielding = 5,
     /// The candidate's last start failed, or its child is still running without the name.
     Unfit = 10,
@@ -78,24 +78,51 @@ pub enum Sight {
 /// The election state of one supervisor, for each child for whose name it is a candidate.
 #[derive(Debug)]
 pub struct Turns<K> {
-    turns: OrdMap<K, Turn>,
+    candidacies: OrdMap<K, Candidacy>,
+    /// When each name is checked next.
     checks: OrdSet<(Duration, K)>,
 }
 
 #[derive(Debug)]
-struct Turn {
+struct Candidacy {
     standing: Standing,
-    /// When the first candidate's turn begins. It is `None` unless the name was free at the last check.
-    first_turn_at: Option<Duration>,
+    /// When the first candidate may start. It is `None` unless the name was free at the last check.
+    opens_at: Option<Duration>,
     /// The number of consecutive failed starts.
     failures: u32,
+    /// The earliest time at which this candidate may start, whatever its rank.
     not_before: Duration,
     check_at: Option<Duration>,
 }
 
+impl Candidacy {
+    /// Records that the name has an owner, or may have one.
+    fn on_not_free(&mut self, now: Duration, sight: Sight) {
+        // Forget failures only after a delay: when every candidate's start fails, each briefly sees another one own
+        // the name.
+        if self.not_before + standby::backoff().max <= now {
+            self.failures = 0;
+        }
+
+        self.standing = match sight {
+            Sight::Own => Standing::Holder,
+            Sight::Taken | Sight::InDoubt if self.failures == 0 => Standing::Ready,
+            Sight::Taken | Sight::InDoubt | Sight::Displaced | Sight::Free { .. } => {
+                Standing::Unfit
+            }
+        };
+        self.opens_at = None;
+
+        if sight == Sight::InDoubt {
+            // By the next check, the lost node may have reconnected while its name claims are still in flight.
+            self.not_before = self.not_before.max(now + LOST_NODE_WAIT);
+        }
+    }
+}
+
 impl<K> Default for Turns<K> {
     fn default() -> Self {
-        Self { turns: OrdMap::new(), checks: OrdSet::new() }
+        Self { candidacies: OrdMap::new(), checks: OrdSet::new() }
     }
 }
 
@@ -106,11 +133,14 @@ impl Turns<()> {
     /// Returns how many candidates come before `me`. `all` lists the candidates with their published priorities.
     #[must_use]
     pub fn rank(name: &str, me: (&AnyPid, Standing), all: &[(AnyPid, u8)]) -> u32 {
+        let (own_pid, own_standing) = me;
         let weight = Self::weights(name);
-        let own = weight(me.0, me.1 as u8);
-        let before =
-            all.iter().filter(|(pid, standing)| pid != me.0 && weight(pid, *standing) > own);
-        u32::try_from(before.count()).unwrap_or(u32::MAX)
+        let own_weight = weight(own_pid, own_standing as u8);
+
+        let ahead = all
+            .iter()
+            .filter(|(pid, standing)| pid != own_pid && weight(pid, *standing) > own_weight);
+        u32::try_from(ahead.count()).unwrap_or(u32::MAX)
     }
 
     /// Returns a function that computes a candidate's weight from its pid and priority. The candidate with the greatest
@@ -126,36 +156,40 @@ impl Turns<()> {
 impl<K: Ord + Copy> Turns<K> {
     /// Makes the supervisor a candidate, unless it already is one.
     pub fn enter(&mut self, now: Duration, key: K) {
-        let standing = Standing::Ready;
-        let not_before = now + NEW_CANDIDATE_WAIT;
-        let turn = Turn { standing, first_turn_at: None, failures: 0, not_before, check_at: None };
-        self.turns.entry(key).or_insert(turn);
+        let candidacy = Candidacy {
+            standing: Standing::Ready,
+            opens_at: None,
+            failures: 0,
+            not_before: now + NEW_CANDIDATE_WAIT,
+            check_at: None,
+        };
+        self.candidacies.entry(key).or_insert(candidacy);
     }
 
     /// Withdraws the supervisor's candidacy.
     pub fn leave(&mut self, key: K) {
         self.schedule_check(key, None);
-        self.turns.remove(&key);
+        self.candidacies.remove(&key);
     }
 
     /// Returns the priority that the candidate must publish.
     #[must_use]
     pub fn standing(&self, key: K) -> Option<Standing> {
-        self.turns.get(&key).map(|turn| turn.standing)
+        self.candidacies.get(&key).map(|candidacy| candidacy.standing)
     }
 
-    /// Records that the name's owner has changed. If the name is free at the next check, the turns start over.
+    /// Records that the name's owner has changed. If the name is free at the next check, the election starts over.
     pub fn note_changed(&mut self, key: K) {
-        if let Some(turn) = self.turns.get_mut(&key) {
-            turn.first_turn_at = None;
+        if let Some(candidacy) = self.candidacies.get_mut(&key) {
+            candidacy.opens_at = None;
         }
     }
 
     /// Records that the child has started.
     pub fn note_started(&mut self, key: K) {
-        if let Some(turn) = self.turns.get_mut(&key) {
-            turn.standing = Standing::Holder;
-            turn.failures = 0;
+        if let Some(candidacy) = self.candidacies.get_mut(&key) {
+            candidacy.standing = Standing::Holder;
+            candidacy.failures = 0;
         }
     }
 
@@ -171,10 +205,10 @@ impl<K: Ord + Copy> Turns<K> {
     /// An owner that is seen just after the finish may have started at the same time, and may have finished too. If both
     /// supervisors took back their announcements, the singleton would run once more.
     pub(crate) fn look_after_finish(&mut self, now: Duration, key: K, sight: Sight) -> bool {
-        let Some(turn) = self.turns.get(&key) else { return false };
+        let Some(candidacy) = self.candidacies.get(&key) else { return false };
         let check_at = match sight {
-            Sight::Taken if turn.not_before <= now => return true,
-            Sight::Taken => Some(turn.not_before),
+            Sight::Taken if candidacy.not_before <= now => return true,
+            Sight::Taken => Some(candidacy.not_before),
             Sight::InDoubt => Some(now + IN_DOUBT_CHECK_INTERVAL),
             Sight::Own | Sight::Displaced | Sight::Free { .. } => None,
         };
@@ -189,64 +223,50 @@ impl<K: Ord + Copy> Turns<K> {
 
     /// Like [`Turns::note_failed`], with the child's own backoff if it has one.
     pub(crate) fn note_failed_with(&mut self, now: Duration, key: K, backoff: Option<Backoff>) {
-        if let Some(turn) = self.turns.get_mut(&key) {
+        if let Some(candidacy) = self.candidacies.get_mut(&key) {
             let backoff = backoff.unwrap_or_else(standby::backoff);
-            turn.not_before = now + backoff.delay(turn.failures, 0.0);
-            let was_holder = turn.standing == Standing::Holder;
-            turn.standing = if was_holder { Standing::Yielding } else { Standing::Unfit };
-            turn.failures = turn.failures.saturating_add(1);
+            candidacy.not_before = now + backoff.delay(candidacy.failures, 0.0);
+            let was_holder = candidacy.standing == Standing::Holder;
+            candidacy.standing = if was_holder { Standing::Yielding } else { Standing::Unfit };
+            candidacy.failures = candidacy.failures.saturating_add(1);
         }
     }
 
-    /// Like [`Turns::look`], for a node that cannot get the child's strong name at present. It is never this supervisor's turn.
+    /// Like [`Turns::look`], for a node that cannot get the child's strong name at present, and so is never elected.
     pub fn look_while_unable(&mut self, now: Duration, key: K, sight: Sight) {
         self.look(now, key, sight);
-        if let Some(turn) = self.turns.get_mut(&key) {
-            turn.standing = Standing::Yielding;
-            turn.first_turn_at = None;
+        if let Some(candidacy) = self.candidacies.get_mut(&key) {
+            candidacy.standing = Standing::Yielding;
+            candidacy.opens_at = None;
             self.schedule_check(key, Some(now + IN_DOUBT_CHECK_INTERVAL));
         }
     }
 
-    /// Records the observed state of a name, and schedules the next check. Returns whether it is this supervisor's turn
+    /// Records the observed state of a name, and schedules the next check. Returns whether this supervisor is elected
     /// to start the child.
     pub fn look(&mut self, now: Duration, key: K, sight: Sight) -> bool {
-        let Some(turn) = self.turns.get_mut(&key) else { return false };
-        let pause_max = standby::backoff().max;
+        let Some(candidacy) = self.candidacies.get_mut(&key) else { return false };
         let Sight::Free { rank, is_lost } = sight else {
-            // Forget failures only after a delay: when every candidate's start fails, each briefly sees another one own
-            // the name.
-            if turn.not_before + pause_max <= now {
-                turn.failures = 0;
-            }
-            turn.standing = match sight {
-                Sight::Own => Standing::Holder,
-                Sight::Taken | Sight::InDoubt if turn.failures == 0 => Standing::Ready,
-                Sight::Taken | Sight::InDoubt | Sight::Displaced | Sight::Free { .. } => {
-                    Standing::Unfit
-                }
-            };
-            if sight == Sight::InDoubt {
-                // By the next check, the lost node may have reconnected while its name claims are still in flight.
-                turn.not_before = turn.not_before.max(now + LOST_NODE_WAIT);
-            }
-            turn.first_turn_at = None;
-            self.schedule_check(
-                key,
-                (sight == Sight::InDoubt).then_some(now + IN_DOUBT_CHECK_INTERVAL),
-            );
+            candidacy.on_not_free(now, sight);
+            let check_at =
+                if sight == Sight::InDoubt { Some(now + IN_DOUBT_CHECK_INTERVAL) } else { None };
+            self.schedule_check(key, check_at);
             return false;
         };
-        let first_turn_at =
-            *turn.first_turn_at.get_or_insert(if is_lost { now + LOST_NODE_WAIT } else { now });
-        let due = turn.not_before.max(first_turn_at + TURN * rank);
-        let next = match now.checked_sub(due) {
+
+        let earliest = if is_lost { now + LOST_NODE_WAIT } else { now };
+        let opens_at = *candidacy.opens_at.get_or_insert(earliest);
+        let due = candidacy.not_before.max(opens_at + RANK_WAIT * rank);
+
+        let check_at = if due <= now {
             // The supervisor may be busy with other children.
-            Some(late) => now + late.clamp(LOOK_MAX, pause_max),
-            None if now < first_turn_at => first_turn_at,
-            None => due.min(now + (now - first_turn_at).clamp(LOOK_MIN, LOOK_MAX)),
+            now + (now - due).clamp(LOOK_MAX, standby::backoff().max)
+        } else if now < opens_at {
+            opens_at
+        } else {
+            due.min(now + (now - opens_at).clamp(LOOK_MIN, LOOK_MAX))
         };
-        self.schedule_check(key, Some(next));
+        self.schedule_check(key, Some(check_at));
         due <= now
     }
 
@@ -263,8 +283,8 @@ impl<K: Ord + Copy> Turns<K> {
     }
 
     fn schedule_check(&mut self, key: K, at: Option<Duration>) {
-        let Some(turn) = self.turns.get_mut(&key) else { return };
-        if let Some(before) = std::mem::replace(&mut turn.check_at, at) {
+        let Some(candidacy) = self.candidacies.get_mut(&key) else { return };
+        if let Some(before) = std::mem::replace(&mut candidacy.check_at, at) {
             self.checks.remove(&(before, key));
         }
         if let Some(at) = at {

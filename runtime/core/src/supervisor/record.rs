@@ -47,7 +47,7 @@ pub(super) struct Setbacks {
 impl ChildRecord {
     pub(super) fn new(spec: ChildSpec, node: &Node) -> Self {
         let reservations = Reservations::of(&spec, node);
-        let slot = spec.handover.then(Slot::default);
+        let slot = if spec.handover { Some(Slot::default()) } else { None };
         Self {
             spec,
             slot,
@@ -61,8 +61,11 @@ impl ChildRecord {
 
     /// The latest instance, if it may be running on another node without its link.
     pub(super) fn lost_instance(&self) -> Option<AnyPid> {
-        let lost = self.previous.as_ref().filter(|it| it.epoch != it.pid.home().epoch());
-        lost.map(|instance| instance.pid.clone())
+        let RemoteInstance { pid, epoch } = self.previous.as_ref()?;
+        if *epoch == pid.home().epoch() {
+            return None;
+        }
+        Some(pid.clone())
     }
 
     /// Drops the record, and logs any panic. The child's arguments and the state that it left for its next instance are
@@ -70,6 +73,7 @@ impl ChildRecord {
     pub(super) fn discard(self, supervisor: &AnyPid) {
         let Self { spec, slot, .. } = self;
         let ChildSpec { id: child, start, encode, placement, .. } = spec;
+
         // Drop each value separately, because a second panic during unwinding would abort the process.
         let dropped = [
             catch_panic(|| drop(start)),
@@ -77,8 +81,10 @@ impl ChildRecord {
             catch_panic(|| drop(placement)),
             catch_panic(|| drop(slot)),
         ];
+
         if dropped.iter().any(Result::is_err) {
             tracing::warn!(
+                target: "starlings_runtime::supervisor::adopted",
                 node = %supervisor.node(),
                 %supervisor,
                 child,

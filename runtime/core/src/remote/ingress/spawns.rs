@@ -1,0 +1,89 @@
+//! Handles another node's requests to spawn an actor, and its answers to the requests of this node.
+
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use super::SessionIngress;
+use crate::bond::signal::Signal;
+use crate::error::SpawnError;
+use crate::life::arrival::Cast;
+use crate::life::spawn::Options;
+use crate::life::spawn::encoded::start_encoded;
+use crate::life::spawn::names::SpawnNames;
+use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
+use crate::node::phases::Phase;
+use crate::proto::supervision::Shutdown;
+use crate::remote::wire::{CallRef, Check, SpawnRequest};
+
+impl SessionIngress {
+    /// Spawns an actor for the other node. `shutdown` is set if the spawner is a supervisor.
+    pub(super) fn on_spawn(
+        &self,
+        request: SpawnRequest,
+        shutdown: Option<Shutdown>,
+        check: Check<'_>,
+        args: &[u8],
+    ) {
+        let options = Options {
+            parent: request.parent.map(|serial| self.remote_pid(serial)),
+            link: request.link,
+            shutdown,
+            monitor: request.monitor,
+            names: SpawnNames::decode((request.name, request.group)),
+            timeout: Duration::from_millis(request.timeout_ms.into()),
+            ..Options::default()
+        };
+
+        let peer = &self.peer.instance().node;
+        let session = self.node.hold(peer);
+        let permit = self.peer.permit();
+        let has_room = permit.is_some();
+        let spawner = RemoteSpawner {
+            peer: Arc::clone(&self.peer),
+            call: request.call,
+            _session: session,
+            permit: permit.unwrap_or_default(),
+        };
+        let answer = Answer::Remote(Box::new(spawner));
+        let spawn_reply = SpawnReply { options: options.into(), answer };
+
+        // Any peer may learn that a type does not exist, even one that may not spawn.
+        if self.node.types().has(&request.type_name)
+            && !self.node.allows_spawn(peer, &request.type_name)
+        {
+            return spawn_reply.fail(SpawnError::NotAllowed(self.node.name().clone()));
+        }
+        // A supervisor places its child on another node instead.
+        if self.node.is_past_requests(Phase::Refuse)
+            || (shutdown.is_some() && self.node.is_leaving())
+        {
+            return spawn_reply.fail(SpawnError::ShuttingDown);
+        }
+        if !has_room {
+            self.peer.note_over_limit(&self.node, "actors");
+            return spawn_reply.fail(SpawnError::Overloaded);
+        }
+
+        let args = Cast { key: request.args, check, payload: args };
+        start_encoded(self.source(), &request.type_name, args, spawn_reply);
+    }
+
+    /// Passes the outcome of a spawn on the other node to the local spawner.
+    /// Returns the spawner's waker if it is still to be woken.
+    pub(super) fn on_spawned(
+        &self,
+        call: CallRef,
+        outcome: Result<u64, SpawnError>,
+    ) -> Option<Waker> {
+        if let Some(slot) = self.peer.take_slot(call) {
+            return slot.spawned(self.source(), outcome);
+        }
+
+        if let Ok(serial) = outcome {
+            // The requester gave up and does not know the child, so the child is killed.
+            self.node.signal(&self.remote_pid(serial), Signal::Kill);
+        }
+        None
+    }
+}
