@@ -85,8 +85,8 @@ impl ActorType {
         method_names(self.method_names, self.interfaces).nth(index)
     }
 
-    /// Finds the method of a message from another node.
-    #[inline]
+    /// Finds the method of a message from another node. It is always inlined, because a `Found` is costly to move.
+    #[inline(always)]
     pub(crate) fn resolve<'a>(&self, cast: Cast<'a>) -> Option<Found<'a>> {
         if let Some(among) = (self.remote)()
             && let Some(resolved) = among.resolve(cast)

@@ -316,16 +316,20 @@ impl<A: Actor> AnyMessage for Typed<A> {
 
 impl dyn AnyMessage {
     /// Returns the message's method as this peer knows it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn identify(&self, peer: &Peer) -> Result<MethodId, CastError> {
         self.identify_for(Reader::Peer(peer))
     }
 
-    #[inline]
+    /// It is always inlined, because a `MethodId` is costly to return through memory.
+    #[inline(always)]
     pub(crate) fn identify_for(&self, reader: Reader<'_>) -> Result<MethodId, CastError> {
-        let method =
-            self.remote_method().and_then(|method| method.among.identify_for(method.index, reader));
-        method.ok_or_else(|| self.local_only())
+        if let Some(method) = self.remote_method()
+            && let Some(id) = method.among.identify_for(method.index, reader)
+        {
+            return Ok(id);
+        }
+        Err(self.local_only())
     }
 
     /// Returns `None` if the actor type or interface that declares the message's method has no wire name.
