@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Supervisor;
-use super::record::ChildRecord;
+use super::adopted::ChildRecord;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, ChildSelector, ChildStatus, Strategy};
 

@@ -1,7 +1,7 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
+use super::adopted::RemoteInstance;
 use super::performing::record_in_journal;
-use super::record::RemoteInstance;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
 use crate::node::problems::Problem;

@@ -4,8 +4,8 @@ use std::fmt;
 
 use tokio::time::Instant;
 
+use super::adopted::ChildRecord;
 use super::child::ChildSpec;
-use super::record::ChildRecord;
 use super::reports::Report;
 use super::{PendingReply, Supervisor, report_interrupted, send_event};
 use crate::actor::context::Cx;

@@ -1,8 +1,8 @@
 //! Holds a [`Reservation`] for each address of a child while the supervisor runs that child or is going to start it.
 
 use super::Supervisor;
+use super::adopted::ChildRecord;
 use super::child::ChildSpec;
-use super::record::ChildRecord;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::pid::AnyPid;

@@ -12,11 +12,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::adopted::ChildRecord;
 use super::child::ChildStart;
 use super::handover::Slot;
 use super::performing::record_in_journal;
 use super::placement::{Assignment, SessionId, session_with};
-use super::record::ChildRecord;
 use super::{Supervisor, failures, inline};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;

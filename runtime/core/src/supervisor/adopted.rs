@@ -84,7 +84,6 @@ impl ChildRecord {
 
         if dropped.iter().any(Result::is_err) {
             tracing::warn!(
-                target: "starlings_runtime::supervisor::adopted",
                 node = %supervisor.node(),
                 %supervisor,
                 child,
