@@ -10,27 +10,28 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use crate::actor::cell::AnyCell;
+use crate::call::Failed;
+use crate::call::reply::RemoteCall;
+use crate::codec::envelope::Envelope;
+use crate::codec::{self, Check, MethodKey, MethodRef};
+use crate::diagnostics::problems::Problem;
 use crate::error::CallError;
 use crate::function::error::RunError;
 use crate::function::registered;
 use crate::identity::NodeInstance;
-use crate::life::arrival::Cast;
-use crate::life::cell::AnyCell;
-use crate::message::call::Failed;
-use crate::message::reply::RemoteCall;
 use crate::node::Node;
-use crate::node::problems::Problem;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
+use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
-use crate::remote::envelope::Envelope;
-use crate::remote::pause::ReceiverKey;
+use crate::remote::delivery::Cast;
 use crate::remote::peer::{Peer, Session};
-use crate::remote::wire::{self, CallRef, Check, Header, MethodKey, MethodRef};
+use crate::remote::wire::{CallRef, Header};
 use crate::routing::returns::ReturnAddress;
 use crate::supervisor::report_drained;
 
@@ -94,7 +95,7 @@ impl Ingress {
 
     fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();
-        if let Err(error) = wire::append(greeting, &mut bytes) {
+        if let Err(error) = codec::append(greeting, &mut bytes) {
             crate::report_error!(self.node, Problem::error("GreetingNotEncoded", "handshake", &error),
                 "cannot encode the list of actor types for the handshake", node = %self.node.name(), %error);
         }
@@ -395,7 +396,7 @@ impl SessionIngress {
 
     fn on_where_is(&self, call: CallRef, name: &str) {
         let found = self.node.whereis(name).map(|pid| pid.serial());
-        let mut payload = |out: &mut Envelope| wire::append(&found, out.end());
+        let mut payload = |out: &mut Envelope| codec::append(&found, out.end());
         let header = Header::Reply { call };
         let _ = self.peer.answer(LaneKey::of_sender(), &header, &mut payload);
     }

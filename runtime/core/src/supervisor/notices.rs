@@ -2,9 +2,9 @@
 
 use super::{Supervisor, is_supervisor};
 use crate::actor::context::Cx;
-use crate::actor::info::Info;
-use crate::life::core::Core;
-use crate::life::crash_history::Recovery;
+use crate::actor::events::Info;
+use crate::actor::lifecycle::Core;
+use crate::hosting::crash_history::Recovery;
 use crate::pid::AnyPid;
 use crate::proto::supervision::Input;
 use crate::reason::ExitReason;

@@ -1,7 +1,7 @@
 //! Delivers the signals that arrive from another node: links, monitors, exits, stops and kills.
 
 use super::SessionIngress;
-use crate::bond::signal::Signal;
+use crate::links::signal::Signal;
 use crate::reason::ExitReason;
 use crate::remote::limits::is_too_many_bonds;
 use crate::remote::wire::Header;

@@ -5,16 +5,17 @@ use std::task::Waker;
 use std::time::Duration;
 
 use super::SessionIngress;
-use crate::bond::signal::Signal;
+use crate::codec::Check;
 use crate::error::SpawnError;
-use crate::life::arrival::Cast;
-use crate::life::spawn::Options;
-use crate::life::spawn::encoded::start_encoded;
-use crate::life::spawn::names::SpawnNames;
-use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
-use crate::node::phases::Phase;
+use crate::links::signal::Signal;
+use crate::node::shutdown::phases::Phase;
 use crate::proto::supervision::Shutdown;
-use crate::remote::wire::{CallRef, Check, SpawnRequest};
+use crate::remote::delivery::Cast;
+use crate::remote::wire::{CallRef, SpawnRequest};
+use crate::spawn::Options;
+use crate::spawn::encoded::start_encoded;
+use crate::spawn::names::SpawnNames;
+use crate::spawn::outcome::{Answer, RemoteSpawner, SpawnReply};
 
 impl SessionIngress {
     /// Spawns an actor for the other node. `shutdown` is set if the spawner is a supervisor.
