@@ -16,25 +16,21 @@ pub(crate) mod unit;
 pub(crate) mod work_tracking;
 
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
 use crate::actor::events::Info;
 use crate::actor::lifecycle::Core;
 use crate::call::stream::flow::{Flow, OwedStream};
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
-use work_tracking::{Marker, Watch};
+use work_tracking::{Hold, Marker, Watch};
 
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
-
-/// The interval at which a drain polls mailboxes. Waking the drain instead would add work to the handling of every message.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// How often a drain looks again at work whose end nothing reports, such as a stream that may have become idle.
-pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
 #[derive(Debug, Clone)]
@@ -78,6 +74,10 @@ pub(crate) struct DeferredReplies {
     pub(crate) has_late_continuation: bool,
     /// Whether the actor is draining, and has had only continuations left.
     pub(crate) awaits_continuations: bool,
+    /// Holds back the timers of such an actor, so that they cannot start one continuation after another.
+    pub(crate) hold: Hold,
+    /// Until when a draining actor reads the ready items of its streams. It is set when the drain first finds any.
+    pub(crate) reads_items_until: Option<Instant>,
     open_streams: Vec<Weak<OwedStream>>,
     /// Whether the actor is draining, and is waiting for these replies.
     pub(crate) is_awaited: bool,

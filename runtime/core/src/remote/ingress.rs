@@ -218,6 +218,7 @@ impl SessionIngress {
     }
 
     /// Dispatches an envelope of any kind. `tail` holds the bytes after its header.
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of envelope")]
     pub(super) fn on_header(
         &self,
         header: Header,
@@ -255,6 +256,9 @@ impl SessionIngress {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
             Header::SkipChildren { to } => self.node.skip_children(to),
+            Header::IsGroupSupervised { call, group } => {
+                self.peer.on_is_group_supervised(&self.node, &group, call);
+            }
             Header::ChildRemoved { name } => self.node.on_singleton_removed(&name),
             Header::ChildName { name, change } => self.peer.on_child_name(&self.node, name, change),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),

@@ -1,19 +1,20 @@
 //! The interface through which a router finds the current instance of a key or cluster name.
 
+mod changes;
+
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+pub use self::changes::RouteChanges;
 use super::error::RefError;
 use super::relay::{HostRequest, RelayedCall};
 use super::supervised_groups::GroupId;
 use crate::pid::AnyPid;
-use crate::proto::backoff::backoff_delay;
+use crate::proto::retry::RetryPolicy;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
@@ -78,9 +79,14 @@ pub trait Locator: Send + Sync + fmt::Debug {
         None
     }
 
-    /// Picks the member of a process group for the message with the number `turn`. A full member is a last resort.
-    fn pick(&self, key: &str, turn: usize, vacancy: &dyn Fn(&AnyPid) -> Vacancy) -> Option<AnyPid> {
-        let _ = (key, turn, vacancy);
+    /// Picks the member of a process group for the message with this `number`. A full member is a last resort.
+    fn pick(
+        &self,
+        key: &str,
+        number: usize,
+        vacancy: &dyn Fn(&AnyPid) -> Vacancy,
+    ) -> Option<AnyPid> {
+        let _ = (key, number, vacancy);
         None
     }
 
@@ -156,54 +162,6 @@ pub struct Location {
     pub until: Option<Instant>,
 }
 
-/// Wakes the tasks that wait for a route to change. Routes share a fixed number of wait lists, so a task may be woken for
-/// another route.
-#[derive(Debug)]
-pub struct RouteChanges(Box<[Notify; WAIT_LISTS]>);
-
-const WAIT_LISTS: usize = 256;
-
-impl Default for RouteChanges {
-    fn default() -> Self {
-        Self(Box::new(std::array::from_fn(|_| Notify::new())))
-    }
-}
-
-impl RouteChanges {
-    /// Wakes the tasks that wait for the route with this number or hash.
-    pub fn notify(&self, route: u64) {
-        self.list(route).notify_waiters();
-    }
-
-    /// Wakes all waiting tasks.
-    pub fn notify_all(&self) {
-        for list in self.0.iter() {
-            list.notify_waiters();
-        }
-    }
-
-    /// Completes at the first notification after this call.
-    pub fn next(&self, route: u64) -> impl Future<Output = ()> + Send + '_ {
-        self.list(route).notified()
-    }
-
-    /// Waits until `look` returns a value. It is called now, and after each notification.
-    pub async fn until<T>(&self, route: u64, mut look: impl FnMut() -> Option<T>) -> T {
-        loop {
-            let changed = pin!(self.next(route));
-            match look() {
-                Some(value) => return value,
-                None => changed.await,
-            }
-        }
-    }
-
-    fn list(&self, route: u64) -> &Notify {
-        let [first, ..] = &*self.0;
-        self.0.get(usize::from(route.to_le_bytes()[0])).unwrap_or(first)
-    }
-}
-
 /// The backoff before a sender retries an actor that has refused it. The pause doubles with each refusal, and ends
 /// early when the route changes.
 #[derive(Debug, Default)]
@@ -212,13 +170,10 @@ pub struct Retry {
     refused_by: Option<AnyPid>,
 }
 
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
-
 impl Retry {
     /// Waits until `changed` completes or the next pause has elapsed.
     pub async fn wait(&mut self, changed: impl Future<Output = ()>) {
-        self.pause = backoff_delay(self.pause, 1, PAUSE_MAX).max(PAUSE_MIN);
+        self.pause = RetryPolicy::TRANSIENT.pause_after(self.pause);
         let _ = timeout(self.pause, changed).await;
     }
 

@@ -55,6 +55,7 @@ impl SessionIngress {
             | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }
+            | Header::IsGroupSupervised { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }
