@@ -18,7 +18,7 @@ impl<H, C, G> Life<H, C, G> {
             Event::Requested(request) => self.on_requested(request, cx),
             Event::Prompted => self.resume(cx),
             Event::Created { instance, gate, request } => {
-                self.on_created(instance, gate, request, cx)
+                self.on_created(instance, gate, request, cx);
             }
             Event::Admitted => self.on_admitted(cx),
             Event::Started { id, at } => self.on_started(id, at, cx),
@@ -26,7 +26,7 @@ impl<H, C, G> Life<H, C, G> {
             Event::Ended { id, end } => self.on_ended(id, end, cx),
             Event::Finished { failures, end } => self.on_finished(failures, end, cx),
             Event::Noted { on, until: Some(until), settling } => {
-                self.on_remote_running(on, until, settling)
+                self.on_remote_running(on, until, settling);
             }
             Event::Noted { on, until: None, .. } => self.on_remote_exited(&on, cx),
             Event::Elapsed(check) => self.on_elapsed(&check, cx),
@@ -169,11 +169,11 @@ impl<H, C, G> Life<H, C, G> {
 
         match end {
             End::FailedStart { failure, counts } => {
-                self.begin_pause(Some(failure), failures + u32::from(counts), cx)
+                self.begin_pause(Some(failure), failures + u32::from(counts), cx);
             }
             // A sender, the backlog or `keep` would start the next instance at once, and it could exit in the same way.
             End::Exit { was_used: false, is_young } if is_young || cx.has_backlog => {
-                self.begin_pause(None, failures + 1, cx)
+                self.begin_pause(None, failures + 1, cx);
             }
             End::Exit { is_young: true, .. } if cx.is_kept => self.begin_pause(None, 0, cx),
             End::Exit { .. } => self.resume(cx),

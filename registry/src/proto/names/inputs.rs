@@ -30,7 +30,7 @@ impl Machine for State {
         self.reachability.handle(now, &mut self.facts, &input);
         match &input {
             Input::Ended(pid) if pid.instance() == self.me() => {
-                self.on_local_exit(now, pid, outbox)
+                self.on_local_exit(now, pid, outbox);
             }
             Input::Ended(pid) => self.on_remote_exit(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
@@ -140,7 +140,7 @@ impl State {
                 self.on_seen(now, &home, &name, seen, outbox);
             }
             (serial, Some(Fact::Claim(claim))) => {
-                self.on_claim(now, &home, serial, name, claim, outbox)
+                self.on_claim(now, &home, serial, name, claim, outbox);
             }
             (serial, release) => {
                 let pid = home.pid(serial);
