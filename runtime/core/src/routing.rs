@@ -18,11 +18,13 @@
 //! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
 //! | `caller` | the calls that wait in that queue |
+//! | `sent_calls` | whether a refused call can be repeated in order |
 //! | `pool`, `open_calls` | the router of a process group, and how busy its members are |
 //! | `fixed` | the router of a `Ref` that was made from a pid |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `starts` | the wait for an instance's `init` |
 //! | `supervised_groups`, `reservation`, `remote_names` | whether a supervisor is going to start an instance |
+//! | `questions` | yes-or-no requests to a peer |
 //! | `budget`, `wait_list` | the limits on queued casts, and the senders that wait for room |
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
@@ -42,6 +44,7 @@ pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod open_calls;
 mod pool;
+mod questions;
 pub(crate) mod ref_call;
 pub(crate) mod reference;
 pub(crate) mod relay;
@@ -49,6 +52,7 @@ pub(crate) mod remote_names;
 pub(crate) mod reservation;
 pub(crate) mod returns;
 pub(crate) mod router;
+mod sent_calls;
 mod sharing;
 mod shutdown;
 mod starts;

@@ -1,4 +1,4 @@
-//! What the events of the machine do on its node: readers get rows, callers their answers, and the file its saves.
+//! Performs the events of the state machine: publishes snapshots to readers, answers callers, and starts saves.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::replica::write_window::WriteWindow;
 use crate::table::fetch::{FETCH, Serving};
 use crate::table::index::Declared;
 use crate::table::watch::Watches;
-use crate::transaction::Turns;
+use crate::transaction::RowQueues;
 
 const LOG_TARGET: &str = "starlings_tables::effects";
 
@@ -56,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
     pub(crate) serving: Serving,
-    pub(crate) turns: Turns,
+    pub(crate) row_queues: RowQueues,
     pub(crate) indexes: Declared,
     /// Set once the node has begun to ask its peers whether they have a store.
     pub(crate) looks_for_stores: OnceLock<()>,
@@ -72,12 +72,7 @@ impl Effects<State> for Shared {
         match event {
             Event::View(view) => self.publish(node, view),
             Event::Answer(number, answer) => self.on_answer(number, answer),
-            Event::Read { ticket, is_fresh } => {
-                let mut readers = self.readers.lock();
-                while let Some((_, reader)) = readers.pop_front_if(|(waits, _)| *waits <= ticket) {
-                    let _ = reader.send(is_fresh);
-                }
-            }
+            Event::Read { ticket, is_fresh } => self.on_read(ticket, is_fresh),
             Event::Lease(until) => self.holders.on_lease(node, until),
             Event::Lost(number) => self.holders.on_lost(node, number),
             #[cfg(feature = "durable")]
@@ -159,6 +154,7 @@ impl Effects<State> for Shared {
                 _ => {}
             }
         }
+
         let Some(reply) = crate::backup::on_question(driver, from, question, reply) else { return };
         crate::replica::reform::on_question(driver, from, question, reply);
     }
@@ -170,6 +166,7 @@ impl Shared {
         let view = Arc::new(view);
         let before = self.watches.publish(node, &self.view, &view);
         self.kept.on_view(node, before.as_deref(), &view);
+
         match before {
             Some(before) => {
                 self.waiters.on_view(&before, &view);
@@ -179,13 +176,23 @@ impl Shared {
         }
     }
 
+    /// Answers the linearizable reads up to a ticket.
+    fn on_read(&self, ticket: u64, is_fresh: bool) {
+        let mut readers = self.readers.lock();
+        while let Some((_, reader)) = readers.pop_front_if(|(awaited, _)| *awaited <= ticket) {
+            let _ = reader.send(is_fresh);
+        }
+    }
+
     fn on_answer(&self, number: u64, answer: Answer) {
         let mut writers = self.writers.lock();
         let Some(Writer { reply_to, permit }) = writers.remove(&number) else { return };
         if matches!(answer, Answer::Done(_)) {
             self.write_window.note_outcome();
         }
+
         let reply = if answer == Answer::Unknown {
+            // The outcome is still to come, so the write keeps its room in the window.
             let (later, outcome) = oneshot::channel();
             writers.insert(number, Writer { reply_to: later, permit });
             Reply::Later(outcome)

@@ -1,7 +1,7 @@
-//! The transactions of one node take turns at a busy row, instead of making each other run again.
+//! The transactions of one node queue at a busy row, instead of making each other run again.
 //!
 //! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
-//! that has not read the row joins no line. Once the line has had a conflict, it waits for the transaction whose turn it is.
+//! that has not read the row joins no line. Once the line has had a conflict, it waits for the first transaction in it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,7 @@ pub(crate) struct Contested {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Turns(RwLock<OrdMap<Contested, Arc<Line>>>);
+pub(crate) struct RowQueues(RwLock<OrdMap<Contested, Arc<Line>>>);
 
 #[derive(Debug)]
 struct Line {
@@ -40,7 +40,7 @@ struct Line {
     has_conflicts: AtomicBool,
 }
 
-/// Held by the first transaction of a line with conflicts, until its turn ends.
+/// Held by the first transaction of a line with conflicts, until it leaves the line.
 #[derive(Debug, Clone)]
 pub(super) struct Priority(watch::Receiver<()>);
 
@@ -55,8 +55,8 @@ impl Priority {
 }
 
 /// A place in a line, until it is dropped.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
+pub(super) struct Ticket<'a> {
+    row_queues: &'a RowQueues,
     pub(super) subject: Contested,
     /// Taken in `drop`.
     line: Option<Arc<Line>>,
@@ -79,7 +79,7 @@ impl Contested {
     }
 }
 
-impl Turns {
+impl RowQueues {
     /// The first of these that has a line.
     pub(super) fn first_busy(
         &self,
@@ -98,21 +98,22 @@ impl Turns {
         rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(Priority::is_held)
     }
 
-    /// Takes the turn if nobody has it or waits for it.
-    pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
-        Some(self.join(subject)).filter(|turn| turn.permit.is_some())
+    /// Takes the first place if the line is empty.
+    pub(super) fn try_take(&self, subject: Contested) -> Option<Ticket<'_>> {
+        let ticket = self.join(subject);
+        if ticket.permit.is_some() { Some(ticket) } else { None }
     }
 
-    /// Waits for the turn. Returns `None` if no earlier transaction of the line has finished for 5 s.
-    pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
-        let mut turn = self.join(subject);
-        if turn.permit.is_none() {
-            turn.permit = Some(turn.line.as_ref()?.queue.reserve(1).await?);
+    /// Waits for the first place. Returns `None` if no earlier transaction of the line has finished for 5 s.
+    pub(super) async fn wait(&self, subject: Contested) -> Option<Ticket<'_>> {
+        let mut ticket = self.join(subject);
+        if ticket.permit.is_none() {
+            ticket.permit = Some(ticket.line.as_ref()?.queue.reserve(1).await?);
         }
-        Some(turn)
+        Some(ticket)
     }
 
-    fn join(&self, subject: Contested) -> Turn<'_> {
+    fn join(&self, subject: Contested) -> Ticket<'_> {
         let new_line = || {
             let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
             Arc::new(Line {
@@ -122,8 +123,8 @@ impl Turns {
             })
         };
         let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
-        Turn {
-            turns: self,
+        Ticket {
+            row_queues: self,
             subject,
             priority: None,
             permit: line.queue.try_reserve(1),
@@ -132,11 +133,13 @@ impl Turns {
     }
 }
 
-impl Turn<'_> {
+impl Ticket<'_> {
     /// Makes the other writers of the row wait, if the line has had a conflict.
     pub(super) fn claim_priority(&mut self) {
-        let line = self.line.as_ref().filter(|line| line.has_conflicts.load(Ordering::Relaxed));
-        if let (Some(line), None) = (line, &self.priority) {
+        if let Some(line) = &self.line
+            && line.has_conflicts.load(Ordering::Relaxed)
+            && self.priority.is_none()
+        {
             let (sender, receiver) = watch::channel(());
             *line.priority.lock() = Some(Priority(receiver));
             self.priority = Some(sender);
@@ -159,9 +162,9 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut lines = self.turns.0.write();
+        let mut lines = self.row_queues.0.write();
         drop(self.line.take());
         if lines.get(&self.subject).is_some_and(|line| Arc::strong_count(line) == 1) {
             lines.remove(&self.subject);

@@ -7,6 +7,7 @@ use starlings::NodeBuilder;
 use starlings::actors::{DeadLetterReason, Items};
 use starlings::groups::Pick;
 use starlings::prelude::*;
+use starlings::supervision::Backoff;
 use starlings_fixtures::world::{cluster, fix_delay, plain, simulate};
 use starlings_fixtures::{Counter, DEADLINE, alone, ms, on_all, secs, supervise};
 use tokio::time::{Instant, sleep, timeout};
@@ -212,6 +213,32 @@ async fn messages_wait_for_a_member_and_errors_name_their_cause() {
 }
 
 #[test]
+fn casts_wait_for_as_long_as_another_node_supervises_a_member() {
+    simulate(async |world| {
+        let [a, _b, c] = cluster(&world, ["a", "b", "c"]).await;
+        let log = Log::default();
+        let slow = Backoff::new(secs(150), secs(150));
+        let child = spec::<Worker>(log.clone()).id("member").group(GROUP).backoff(slow);
+        let supervisor = Supervisor::one_for_one().child(child).start(&c).await.unwrap();
+        let pool = pool(&a, Pick::Random);
+        let mut letters = a.dead_letters();
+
+        c.kill(&pool.record(0).await.unwrap());
+        sleep(secs(1)).await;
+        pool.note(1).unwrap();
+        sleep(secs(65)).await;
+        assert!(a.groups().snapshot(GROUP).is_empty());
+        pool.record(2).timeout(secs(300)).await.unwrap();
+        assert_each_once(&log, 3).await;
+
+        supervisor.terminate_child("member".into()).await.unwrap().unwrap();
+        pool.note(3).unwrap();
+        let letter = timeout(secs(31), letters.recv()).await.unwrap().unwrap();
+        assert_eq!(letter.reason, DeadLetterReason::NoOwner);
+    });
+}
+
+#[test]
 fn refs_to_pids_and_groups_work_on_the_node_that_receives_them() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
@@ -247,6 +274,32 @@ fn sent_calls_keep_their_place_while_they_wait_for_an_instance() {
         supervise(&b, spec::<Worker>(log.clone()).cluster_name("late")).await;
         worker.record(6).await.unwrap();
         assert_eq!(*log.lock(), Vec::from_iter(0..7));
+    });
+}
+
+#[test]
+fn a_sent_call_is_repeated_only_if_no_message_of_its_sender_has_followed_it() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        supervise(&b, spec::<Worker>(log.clone()).cluster_name("only")).await;
+
+        for node in [&a, &b] {
+            let worker = node.names().get::<Worker>("only");
+            let first = worker.record(0).await.unwrap();
+            worker.stall(60).unwrap();
+            let followed = worker.record(1).send();
+            worker.note(2).unwrap();
+            let latest = worker.record(3).send();
+            let of_another_sender = worker.clone();
+            node.task(async move { of_another_sender.stall(0).unwrap() });
+
+            sleep(secs(1)).await;
+            b.kill(&first);
+            assert_eq!(followed.await, Err(CallError::NoProc.into()));
+            assert_ne!(latest.await.unwrap(), first);
+            assert_eq!(std::mem::take(&mut *log.lock()), [0, 2, 3]);
+        }
     });
 }
 
