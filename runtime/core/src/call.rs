@@ -9,6 +9,7 @@
 
 mod attempt;
 mod blocking;
+mod deadline;
 mod failed;
 mod forward;
 pub(crate) mod full_mailbox;

@@ -1,4 +1,4 @@
-//! The future of a call that has been sent. It waits for the answer, enforces the deadline, and cancels a dropped call.
+//! The future of a call that has been sent. It waits for the answer until its deadline, and cancels a dropped call.
 
 use std::fmt;
 use std::future::Future;
@@ -14,7 +14,7 @@ use super::tracking::{Failure, Tracking};
 use super::{Answer, CALL_TIMEOUT_MAX, Failed};
 use crate::actor::cell::AnyCell;
 use crate::error::{CallError, CastError};
-use crate::node::timers::{Deadline, Timers};
+use crate::node::timers::Deadline;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
@@ -92,37 +92,6 @@ impl<R> Pending<R> {
             Self::Unanswered { .. } | Self::Failed(_) => false,
         }
     }
-
-    /// Returns the error for a caller whose timeout has expired, and withdraws a call that waits for room.
-    #[cold]
-    fn expire(&self) -> CallError {
-        match self {
-            Self::Pushing { pushing, .. } => {
-                let is_unsent = pushing.withdraw();
-                if is_unsent { CallError::Overloaded } else { CallError::Timeout }
-            }
-            Self::Remote { peer, call, queued: Some(timeout), .. } => {
-                let is_unsent = peer.expire(*call, *timeout);
-                if is_unsent { CallError::Overloaded } else { CallError::Timeout }
-            }
-            Self::Local { .. }
-            | Self::Remote { .. }
-            | Self::Unanswered { .. }
-            | Self::Failed(_) => CallError::Timeout,
-        }
-    }
-
-    /// Returns the timers that enforce the call's deadline.
-    fn timers(&self) -> Option<&Timers> {
-        let timers = match self {
-            Self::Pushing { callee, .. }
-            | Self::Local { callee, .. }
-            | Self::Unanswered { callee, .. } => callee.core().pid().home().timers(),
-            Self::Remote { peer, .. } => peer.timers(),
-            Self::Failed(_) => None,
-        };
-        timers.map(Arc::as_ref)
-    }
 }
 
 impl<R> PendingCall<R> {
@@ -169,42 +138,6 @@ impl<R> PendingCall<R> {
                     return Poll::Ready(Err(CallError::clone(error).into()));
                 }
             }
-        }
-    }
-
-    /// Polls the deadline of a call that has no answer yet.
-    #[inline]
-    fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<CallError> {
-        let Some(timers) = self.state.timers() else {
-            // A call that has failed is only waiting for its task to be scheduled again.
-            let has_failed = matches!(self.state, Pending::Failed(_));
-            return if has_failed { Poll::Pending } else { Poll::Ready(CallError::NoProc) };
-        };
-        if self.tracking.try_note(&self.state, &mut self.deadline, timers, cx.waker()) {
-            return Poll::Pending;
-        }
-
-        let polled = self.deadline.poll(timers, cx);
-        if self.tracking.watches_pending()
-            && let Some(error) = self.tracking.on_pending(&self.state, &self.deadline, cx.waker())
-        {
-            self.deadline.cancel(timers);
-            // This drops the receiver of the answer, so the actor will skip the call.
-            self.state = Pending::Failed(Box::new(error.clone()));
-            return Poll::Ready(error);
-        }
-
-        ready!(polled);
-        Poll::Ready(self.state.expire())
-    }
-
-    /// This also ends a wait that is noted in the deadline's slot, although the caller may keep the future.
-    #[inline]
-    fn cancel_deadline(&mut self) {
-        if self.deadline.key().is_some()
-            && let Some(timers) = self.state.timers()
-        {
-            self.deadline.cancel(timers);
         }
     }
 
