@@ -269,7 +269,7 @@ fn clearing_a_state_on_a_host_without_reminders_cancels_them() {
         strict.get("gas").wipe().await?;
         // Waking a reminder, as the dispatcher does, must not revive it.
         for job in node.queue(Reminders::QUEUE).jobs(JobFilter::All).await? {
-            node.queue(Reminders::QUEUE).retry(job.id).await?;
+            node.queue(Reminders::QUEUE).retry(job.info.id).await?;
         }
 
         Supervisor::one_for_one().child(reminders.into_child()).start(&node).await?;
