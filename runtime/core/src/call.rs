@@ -3,7 +3,7 @@
 //! [`Call`] is what a `#[call]` method of a pid returns. Await it, or set its `timeout` first, or `send` it
 //! now and await the [`PendingCall`] later. [`Reply`] is the callee's side.
 //!
-//! A call to the calling actor fails with `BadMessage`, because older nodes could not decode a new variant of
+//! An actor's call to itself fails with `BadMessage`, because older nodes could not decode a new variant of
 //! `CallError`. The call fails only when the actor's own task awaits it, because a handler may poll it among others
 //! without needing its answer, as in a quorum write.
 

@@ -79,7 +79,7 @@ pub(crate) struct Shared<Q: ?Sized> {
 /// A mailbox of any message type. A [`Mailbox`] dereferences to this, and adds the operations that move messages.
 pub(crate) type AnyMailbox = Shared<dyn AnyQueue>;
 
-type Guard<'a> = MutexGuard<'a, Locked<dyn AnyQueue>>;
+type LockedQueue<'a> = MutexGuard<'a, Locked<dyn AnyQueue>>;
 
 impl AnyMailbox {
     /// Appends an event. A closed mailbox drops the event, because its actor has exited.
@@ -91,7 +91,7 @@ impl AnyMailbox {
     /// the lock.
     pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
         let mut locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.is_closed {
             return;
         }
 
@@ -107,7 +107,7 @@ impl AnyMailbox {
     pub(crate) fn push_unasked(&self, info: Info) -> bool {
         let mut locked = self.locked.lock();
         let has_room = self.takes_unasked(&locked);
-        if has_room && !locked.state.closed {
+        if has_room && !locked.state.is_closed {
             locked.state.tell_watches(Incoming::Event(&info));
             locked.queue.push_info(info);
             self.wake(locked);
@@ -120,7 +120,7 @@ impl AnyMailbox {
         self.takes_unasked(&self.locked.lock())
     }
 
-    fn takes_unasked(&self, locked: &Guard<'_>) -> bool {
+    fn takes_unasked(&self, locked: &LockedQueue<'_>) -> bool {
         (locked.queue.len() as u64) < self.capacity.saturating_add(UNASKED_MAX)
     }
 
@@ -128,7 +128,7 @@ impl AnyMailbox {
     pub(crate) fn stop(&self, reason: ExitReason) {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if !state.closed && !matches!(state.stop_request, StopRequest::Now(_)) {
+        if !state.is_closed && !matches!(state.stop_request, StopRequest::Now(_)) {
             state.stop_request = StopRequest::Now(reason.into());
             self.update_attention(state);
             self.wake(locked);
@@ -139,11 +139,11 @@ impl AnyMailbox {
     pub(crate) fn shut(&self) -> bool {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if state.closed || state.is_shut {
+        if state.is_closed || state.refuses_messages {
             return false;
         }
 
-        state.is_shut = true;
+        state.refuses_messages = true;
         let wakeups = state.take_waiting();
         drop(locked);
 
@@ -158,7 +158,7 @@ impl AnyMailbox {
         self.shut();
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if !state.closed && matches!(state.stop_request, StopRequest::No) {
+        if !state.is_closed && matches!(state.stop_request, StopRequest::No) {
             state.stop_request = StopRequest::WhenDone(reason.into());
             self.wake(locked);
         }
@@ -286,7 +286,7 @@ impl AnyMailbox {
     }
 
     /// Releases the lock, and then wakes the actor if it is waiting.
-    fn wake(&self, mut locked: Guard<'_>) {
+    fn wake(&self, mut locked: LockedQueue<'_>) {
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
         drop(locked);
         self.wake_if(was_waiting);

@@ -240,7 +240,7 @@ impl Node {
     pub fn is_alive(&self, pid: &AnyPid) -> bool {
         let pid = self.bound(pid);
         if pid.is_local() {
-            return self.cell(pid.serial()).is_some_and(|cell| cell.core().ended().is_none());
+            return self.cell(pid.serial()).is_some_and(|cell| cell.core().exit_reason().is_none());
         }
         self.connected_peer(pid.node()).is_some_and(|peer| peer.instance() == pid.instance())
     }
@@ -260,7 +260,7 @@ impl Node {
 
         let cell = self.cell(pid.serial()).ok_or(RegisterError::NoProc)?;
         let register = || self.0.names.register(name, &pid);
-        cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))?;
+        cell.core().register_if_alive(register).unwrap_or(Err(RegisterError::NoProc))?;
         self.name_changes().notify_waiters();
         Ok(())
     }

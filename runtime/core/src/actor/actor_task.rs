@@ -20,9 +20,9 @@ use crate::reason::ExitReason;
 /// An actor, from before its `init` until its exit. However the actor exits, even by being dropped, [`ExitReporter`] reports
 /// the exit exactly once.
 pub(crate) struct ActorTask<A: Actor> {
-    // Declared before `ending`, so that the actor's state is dropped before its exit is reported.
+    // Declared before `exit_reporter`, so that the actor's state is dropped before its exit is reported.
     stage: Stage<A>,
-    pub(crate) ending: ExitReporter,
+    pub(crate) exit_reporter: ExitReporter,
 }
 
 /// The lifecycle stage of an actor.
@@ -44,12 +44,12 @@ struct InitResult<A: Actor> {
 
 impl<A: Actor> ActorTask<A> {
     pub(crate) fn new(
-        ending: ExitReporter,
+        exit_reporter: ExitReporter,
         cell: Arc<ActorCell<A>>,
         args: A::Args,
         handoff: Option<Arc<Handoff>>,
     ) -> Self {
-        let mut cx = Cx::new(ending.node.clone(), cell, handoff);
+        let mut cx = Cx::new(exit_reporter.node.clone(), cell, handoff);
         let init = async move {
             // A keyed actor or a singleton first waits for the state of its previous instance.
             let arrived = match cx.handoff().and_then(Handoff::take_arrival) {
@@ -69,21 +69,21 @@ impl<A: Actor> ActorTask<A> {
         };
 
         let init: InitFuture<A> = if trace::is_wanted() {
-            let trace = trace::of_init::<A>(&ending.node);
-            Box::pin(trace::within::<A, _>(trace, ending.cell.core(), init))
+            let trace = trace::of_init::<A>(&exit_reporter.node);
+            Box::pin(trace::within::<A, _>(trace, exit_reporter.cell.core(), init))
         } else {
             Box::pin(init)
         };
-        Self { stage: Stage::Starting(init), ending }
+        Self { stage: Stage::Starting(init), exit_reporter }
     }
 
     /// Like [`ActorTask::new`] and [`ActorTask::begin`], for an `init` that never waits, and so needs no boxed future.
     pub(crate) fn begin_sync(
-        ending: ExitReporter,
+        exit_reporter: ExitReporter,
         cell: Arc<ActorCell<A>>,
         args: A::Args,
     ) -> (Self, Result<(), FailedStart>) {
-        let mut cx = Cx::new(ending.node.clone(), cell, None);
+        let mut cx = Cx::new(exit_reporter.node.clone(), cell, None);
         let outcome = catch_panic(|| {
             match pin!(A::init(args, &mut cx)).poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(outcome) => outcome,
@@ -91,7 +91,7 @@ impl<A: Actor> ActorTask<A> {
             }
         });
 
-        let mut this = Self { stage: Stage::Gone, ending };
+        let mut this = Self { stage: Stage::Gone, exit_reporter };
         let begun = this.finish_init(InitResult { outcome, cx });
         (this, begun)
     }
@@ -117,7 +117,7 @@ impl<A: Actor> ActorTask<A> {
         async move {
             // A call or a waiting cast compares its waker with this one, to notice an actor that waits for itself.
             poll_fn(|task| {
-                if let Some(activity) = self.ending.cell.activity() {
+                if let Some(activity) = self.exit_reporter.cell.activity() {
                     activity.set_waker(task.waker());
                 }
                 Poll::Ready(())
@@ -125,7 +125,7 @@ impl<A: Actor> ActorTask<A> {
             .await;
 
             if let Stage::Starting(init) = &mut self.stage {
-                let started = match self.ending.wait_for(init, A::HAS_SYNC_INIT).await {
+                let started = match self.exit_reporter.wait_for(init, A::HAS_SYNC_INIT).await {
                     Some(result) => self.finish_init(result),
                     None => {
                         let _ = self.drop_state();
@@ -133,13 +133,13 @@ impl<A: Actor> ActorTask<A> {
                     }
                 };
                 if let Err(failed) = started {
-                    self.ending.fail(failed);
+                    self.exit_reporter.fail(failed);
                     return;
                 }
             }
 
             let Stage::Alive(actor, cx) = &mut self.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &self.ending)).await {
+            let mut reason = match caught(serve(actor, cx, &self.exit_reporter)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
@@ -147,8 +147,8 @@ impl<A: Actor> ActorTask<A> {
             // Borrow again, so that the references are not stored beside the message loop.
             let Stage::Alive(actor, cx) = &mut self.stage else { return };
             // Record the exit now, because the actor may be killed, or its node may crash, before `terminate` returns.
-            self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
-            note_terminating(&*self.ending.cell, &cx.common, &mut reason);
+            self.exit_reporter.node.platform().note_exit(std::any::type_name::<A>(), &reason);
+            note_terminating(&*self.exit_reporter.cell, &cx.common, &mut reason);
 
             // Keep this to one await point. A value that is live across two cannot share memory with the message loop,
             // so the task would grow.
@@ -166,7 +166,7 @@ impl<A: Actor> ActorTask<A> {
             if let Err(panic) = self.drop_state() {
                 reason = panic;
             }
-            self.ending.end(reason);
+            self.exit_reporter.end(reason);
         }
     }
 
@@ -180,11 +180,11 @@ impl<A: Actor> ActorTask<A> {
         };
 
         if let Some(handoff) = cx.handoff() {
-            handoff.note_init_succeeded(&self.ending.cell);
+            handoff.note_init_succeeded(&self.exit_reporter.cell);
         }
         self.stage = Stage::Alive(actor, cx);
 
-        if let Err(error) = self.ending.complete_start() {
+        if let Err(error) = self.exit_reporter.complete_start() {
             let reason = match self.drop_state() {
                 Ok(()) => ExitReason::Shutdown,
                 Err(panic) => panic,
@@ -195,7 +195,7 @@ impl<A: Actor> ActorTask<A> {
     }
 
     fn on_init_failed(&mut self, cx: Cx<A>, mut reason: ExitReason) -> FailedStart {
-        if self.ending.cell.core().will_be_restarted() {
+        if self.exit_reporter.cell.core().will_be_restarted() {
             gating::excuse_store_error(&cx.common, &mut reason);
         }
         let refusal = cx.handoff().and_then(Handoff::refusal);
@@ -228,7 +228,7 @@ impl<A: Actor> Drop for ActorTask<A> {
     /// panic from here would abort the process, so panics are caught.
     fn drop(&mut self) {
         if let Err(reason) = self.drop_state() {
-            self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
+            self.exit_reporter.node.platform().note_exit(std::any::type_name::<A>(), &reason);
         }
     }
 }

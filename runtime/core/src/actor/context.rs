@@ -181,7 +181,7 @@ impl<A: Actor> Cx<A> {
     /// then every change, with no gap or duplicate. Modelled on OTP's `net_kernel:monitor_nodes/1`.
     pub fn monitor_nodes(&self) {
         // Subscribe outside of `list`, because subscribing pushes events. The actor cannot exit while it runs this.
-        self.cell.core().list(|| ());
+        self.cell.core().register_if_alive(|| ());
         self.common.node.subscribe_nodes(self.me().serial(), |event: NodeEvent| {
             self.cell.mailbox.push_info(Info::new(event));
         });

@@ -1,6 +1,7 @@
 //! The part of an actor's record that does not depend on its type: its links and monitors, which are together called
 //! *bonds*, and its exit state.
 
+mod hosting;
 mod lingering;
 mod outgoing_signals;
 mod start;
@@ -11,12 +12,13 @@ use std::sync::Arc;
 
 use outgoing_signals::Outgoing;
 use parking_lot::Mutex;
+pub(crate) use start::StartWait;
 use waiters::{ExitWaiter, NotifyAt};
 
 use crate::actor::group_notice::Closing;
 use crate::actor::tasks::TasksStopped;
 use crate::drain::unit::Drained;
-use crate::hosting::handoff::{Busy, BusyCount, Handoff};
+use crate::hosting::handoff::{BusyCount, Handoff};
 use crate::lazy::Outlined;
 use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::pid::AnyPid;
@@ -35,7 +37,7 @@ pub(crate) struct Core {
     supervised: bool,
     will_be_restarted: bool,
     /// Whether the actor is below the owner of a [unit](crate::drain::unit), or below a supervisor on another node, which may be in one.
-    pub(crate) may_be_owned: bool,
+    pub(crate) may_be_in_unit: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
@@ -90,15 +92,6 @@ impl Unset for Extras {
     };
 }
 
-/// Whether `init` is waiting in one of the node's queues. If so, its timeout starts again when it expires.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StartWait {
-    None,
-    Queued,
-    /// `init` has left the queue since its timeout began.
-    Over,
-}
-
 /// Whether an actor is running, is about to exit, or has exited.
 enum ExitState {
     Running,
@@ -129,17 +122,25 @@ impl Core {
             lifecycle.extras.slot = Some(slot.clone());
         }
 
+        // `is_supervised` is the widest notion: a supervisor, an owner or a host is responsible for stopping the actor.
         let has_handoff = options.handoff.is_some();
+        let is_stopped_by_another =
+            options.supervised || options.is_stopped_by_owner || has_handoff;
+
+        // A supervisor stops all of its children, but does not restart the temporary ones.
         let is_restarted_by_supervisor =
             options.supervised && options.restart != Restart::Temporary;
+
+        // A supervisor's child has a shutdown time, even if the supervisor is on another node. It shares its parent's unit.
         let is_supervisors_child = options.shutdown.is_some();
+
         Self {
             pid,
             type_name,
-            supervised: options.supervised || options.is_stopped_by_owner || has_handoff,
+            supervised: is_stopped_by_another,
             will_be_restarted: has_handoff || is_restarted_by_supervisor,
-            may_be_owned: options.is_stopped_by_owner
-                || (is_supervisors_child && parent_may_be_owned(options)),
+            may_be_in_unit: options.is_stopped_by_owner
+                || (is_supervisors_child && parent_may_be_in_unit(options)),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             start: start::Start::default(),
@@ -182,45 +183,6 @@ impl Core {
         self.lifecycle.lock().extras.slot.clone()
     }
 
-    pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
-        self.lifecycle.lock().extras.handoff = Some(handoff);
-    }
-
-    pub(crate) fn handoff(&self) -> Option<Arc<Handoff>> {
-        self.lifecycle.lock().extras.handoff.clone()
-    }
-
-    /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.
-    pub(crate) fn busy(&self) -> Option<Busy> {
-        match self.handoff() {
-            Some(handoff) => Some(handoff.busy()),
-            None => self.busy_as_member(),
-        }
-    }
-
-    #[inline]
-    pub(crate) fn busy_as_member(&self) -> Option<Busy> {
-        if !self.may_be_owned {
-            return None;
-        }
-        Some(self.lifecycle.lock().extras.work.add())
-    }
-
-    /// Whether a member of a unit has tasks or one-shot timers, or owes replies.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.handoff().is_some_and(|handoff| handoff.is_busy())
-            || !self.lifecycle.lock().extras.work.is_zero()
-    }
-
-    /// How the drain of the actor's unit has ended, if there has been one.
-    pub(crate) fn drained(&self) -> Option<Drained> {
-        self.lifecycle.lock().drained
-    }
-
-    pub(crate) fn note_drained(&self, outcome: Drained) {
-        self.lifecycle.lock().drained = Some(outcome);
-    }
-
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
         let mut lifecycle = self.lifecycle.lock();
         match lifecycle.exit_state {
@@ -255,7 +217,7 @@ impl Core {
     /// Runs `act` on the bonds. If the actor has exited, returns its exit reason instead.
     pub(crate) fn with_bonds<T>(&self, act: impl FnOnce(&mut Bonds) -> T) -> Result<T, ExitReason> {
         let mut lifecycle = self.lifecycle.lock();
-        match lifecycle.ended() {
+        match lifecycle.exit_reason() {
             Some(reason) => Err(reason.clone()),
             None => Ok(act(lifecycle.bonds.get_or_insert_default())),
         }
@@ -264,7 +226,7 @@ impl Core {
     /// Reads the bonds without allocating a table for an actor that has none. Returns `None` if the actor has exited.
     pub(crate) fn read_bonds<T>(&self, read: impl FnOnce(&Bonds) -> T) -> Option<T> {
         let lifecycle = self.lifecycle.lock();
-        if lifecycle.ended().is_some() {
+        if lifecycle.exit_reason().is_some() {
             return None;
         }
 
@@ -272,40 +234,25 @@ impl Core {
         Some(read(lifecycle.bonds.as_deref().unwrap_or(&no_bonds)))
     }
 
-    /// Runs `enter`, which inserts the actor into one of its node's tables, unless the actor has exited. It runs under
+    /// Runs `register`, which inserts the actor into one of its node's tables, unless the actor has exited. It runs under
     /// the lock, so a later exit always removes the entry again.
-    pub(crate) fn list<T>(&self, enter: impl FnOnce() -> T) -> Option<T> {
+    pub(crate) fn register_if_alive<T>(&self, register: impl FnOnce() -> T) -> Option<T> {
         let mut lifecycle = self.lifecycle.lock();
         lifecycle.is_listed = true;
-        if lifecycle.ended().is_some() {
+        if lifecycle.exit_reason().is_some() {
             return None;
         }
-        Some(enter())
+        Some(register())
     }
 
     /// The exit reason, if the actor has exited.
-    pub(crate) fn ended(&self) -> Option<ExitReason> {
-        self.lifecycle.lock().ended().cloned()
-    }
-
-    pub(crate) fn set_start_wait(&self, wait: StartWait) {
-        self.lifecycle.lock().start_wait = wait;
-    }
-
-    /// Called when the timeout of `init` has expired. Returns whether the timeout restarts, which it does if `init` has
-    /// spent part of it in a queue.
-    pub(crate) fn take_start_wait(&self) -> bool {
-        let wait = &mut self.lifecycle.lock().start_wait;
-        let has_waited = *wait != StartWait::None;
-        if *wait == StartWait::Over {
-            *wait = StartWait::None;
-        }
-        has_waited
+    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
+        self.lifecycle.lock().exit_reason().cloned()
     }
 
     /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
     /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
-    pub(crate) fn end_if_plain(&self) -> bool {
+    pub(crate) fn exit_if_plain(&self) -> bool {
         let mut lifecycle = self.lifecycle.lock();
         let is_plain = matches!(lifecycle.exit_state, ExitState::Running)
             && self.parent.is_none()
@@ -319,7 +266,7 @@ impl Core {
     }
 
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
-    pub(crate) fn end(&self, reason: ExitReason) -> Option<ExitCleanup> {
+    pub(crate) fn mark_exited(&self, reason: ExitReason) -> Option<ExitCleanup> {
         let mut lifecycle = self.lifecycle.lock();
         let reason = match &lifecycle.exit_state {
             ExitState::Running => reason,
@@ -333,22 +280,22 @@ impl Core {
         lifecycle.exit_state = ExitState::Exited(reason.clone().into());
 
         let services = lifecycle.take_waiters(NotifyAt::Exited);
-        let farewell = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
-        Some(ExitCleanup { reason, farewell, is_listed: lifecycle.is_listed, services })
+        let notifications = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
+        Some(ExitCleanup { reason, notifications, is_listed: lifecycle.is_listed, services })
     }
 }
 
-fn parent_may_be_owned(options: &Options) -> bool {
+fn parent_may_be_in_unit(options: &Options) -> bool {
     let Some(parent) = &options.parent else { return false };
     match parent.home().local_cell(parent.serial()) {
-        Some(parent) => parent.core().may_be_owned,
+        Some(parent) => parent.core().may_be_in_unit,
         // This node cannot tell whether a supervisor on another node belongs to a unit.
         None => true,
     }
 }
 
 impl Lifecycle {
-    fn ended(&self) -> Option<&ExitReason> {
+    fn exit_reason(&self) -> Option<&ExitReason> {
         match &self.exit_state {
             ExitState::Exited(reason) => Some(reason),
             ExitState::Running | ExitState::Decided(_) | ExitState::Lingering { .. } => None,
@@ -360,7 +307,7 @@ impl Lifecycle {
 pub(crate) struct ExitCleanup {
     pub(crate) reason: ExitReason,
     /// The signals for the actor's links and monitors. `None` if the actor never had a bond.
-    pub(crate) farewell: Option<ExitNotifications>,
+    pub(crate) notifications: Option<ExitNotifications>,
     /// Whether the actor may have a name or a subscription to node events. If not, the exit can skip those tables,
     /// whose locks all actors share.
     pub(crate) is_listed: bool,

@@ -251,7 +251,7 @@ fn report(node: &Node, cell: &dyn AnyCell, reason: ExitReason, spawner: Option<S
     let Some(spawner) = spawner else { return };
     let error = match spawner.error {
         Some(error) => error,
-        None => SpawnError::InitFailed(cell.core().ended().unwrap_or(ExitReason::Killed)),
+        None => SpawnError::InitFailed(cell.core().exit_reason().unwrap_or(ExitReason::Killed)),
     };
     spawner.reply.fail(error);
 }

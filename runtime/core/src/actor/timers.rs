@@ -81,7 +81,10 @@ impl ActorTimers {
     }
 
     pub(crate) fn once(&self, after: Duration, event: impl Event) -> TimerRef {
-        self.set(after, TimerKind::Once { event: Info::new(event), _busy: self.cell.core().busy() })
+        self.set(
+            after,
+            TimerKind::Once { event: Info::new(event), _busy: self.cell.core().busy_guard() },
+        )
     }
 
     pub(crate) fn every<E: Event>(

@@ -32,17 +32,21 @@ impl Node {
         let spawn_reply = SpawnReply { options: LazyBox::default(), answer: Answer::Returned };
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.counters().note_spawned();
-        let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
-        let started =
-            if self.is_closing() { Err(SpawnError::ShuttingDown) } else { ending.complete_start() };
+        let mut exit_reporter =
+            ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
+        let started = if self.is_closing() {
+            Err(SpawnError::ShuttingDown)
+        } else {
+            exit_reporter.complete_start()
+        };
         if let Err(error) = started {
-            ending.fail(FailedStart { error, reason: ExitReason::Shutdown });
+            exit_reporter.fail(FailedStart { error, reason: ExitReason::Shutdown });
             return Pid::local(cell);
         }
         let cx = Cx::new(self.clone(), Arc::clone(&cell), None);
         let task = self.run(async move {
             let Err(reason) = pass_on(cx, receive).await;
-            ending.end(reason);
+            exit_reporter.end(reason);
         });
         cell.core().set_kill_switch(KillSwitch::Task(task.abort_handle()));
         Pid::local(cell)

@@ -100,7 +100,7 @@ impl AnyMailbox {
         arrival: &Arrival<'_>,
     ) -> Verdict {
         let bytes = arrival.bytes as u64;
-        let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(state);
+        let has_room = state.has_room_for_bytes(bytes, self.handled()) && self.has_room(state);
         let taken = arrival.bytes + count * usize::from(self.slot_bytes);
 
         state.note_pushed(count);

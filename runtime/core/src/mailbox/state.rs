@@ -28,8 +28,9 @@ pub(super) struct State {
     pub(super) next_check_at: u64,
     pub(super) is_actor_waiting: bool,
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
-    pub(super) is_shut: bool,
-    pub(super) closed: bool,
+    pub(super) refuses_messages: bool,
+    /// Whether the actor takes nothing more from the mailbox, so that events are dropped.
+    pub(super) is_closed: bool,
     /// Whether the actor is exiting because it has handled everything that was queued.
     pub(super) is_drained: bool,
     /// Whether the actor has exited without handling a cast.
@@ -98,8 +99,8 @@ impl State {
             pushed: 0,
             next_check_at: capacity,
             is_actor_waiting: false,
-            is_shut: false,
-            closed: false,
+            refuses_messages: false,
+            is_closed: false,
             is_drained: false,
             has_left_cast: false,
             taken: 0,
@@ -193,7 +194,7 @@ impl State {
     }
 
     /// Whether there is room for `bytes` more, at this count of handled messages.
-    pub(super) fn has_bytes(&self, bytes: u64, handled: u64) -> bool {
+    pub(super) fn has_room_for_bytes(&self, bytes: u64, handled: u64) -> bool {
         let held = self.held_bytes(handled);
         bytes == 0 || held == 0 || held + bytes <= REMOTE_BYTES_MAX as u64
     }

@@ -23,10 +23,23 @@ const IDLE_SLOTS_MAX: usize = 32;
 pub(crate) struct Mailbox<M> {
     pub(super) shared: Shared<Queue<Item<M>>>,
     /// Returns the method that a message is for, if that method has a guard.
-    guarded: fn(&M) -> Option<usize>,
+    guarded_method_of: fn(&M) -> Option<usize>,
 }
 
-type Guard<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
+type LockedQueue<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
+
+/// What happens to a new message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admission {
+    /// There is room for it.
+    Append,
+    /// It is appended, and the oldest queued message, if any, is dropped.
+    ReplaceOldest,
+    /// It is dropped, without an error.
+    Discard,
+    /// It is returned to the sender.
+    Refuse,
+}
 
 impl<M: Send + 'static> Deref for Mailbox<M> {
     type Target = AnyMailbox;
@@ -51,12 +64,12 @@ impl<M: Send + 'static> Mailbox<M> {
             waker: OnceLock::new(),
             locked: Mutex::new(Locked { state: State::new(capacity), queue: Queue::default() }),
         };
-        Self { shared, guarded: |_| None }
+        Self { shared, guarded_method_of: |_| None }
     }
 
     /// Sets how to find the method of a message that has a guard.
-    pub(crate) fn guarded(self, guarded: fn(&M) -> Option<usize>) -> Self {
-        Self { guarded, ..self }
+    pub(crate) fn guarded(self, guarded_method_of: fn(&M) -> Option<usize>) -> Self {
+        Self { guarded_method_of, ..self }
     }
 
     /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
@@ -72,15 +85,16 @@ impl<M: Send + 'static> Mailbox<M> {
             None => self.lock_contended(),
         };
         let state = &mut locked.state;
-        if state.is_shut {
+        if state.refuses_messages {
             return Err(Refused::Closed(message));
         }
 
-        let needs_check = bytes > 0 || state.pushed >= state.next_check_at;
-        if needs_check
-            && let Err(policy) = self.reserve(state, (self.guarded)(&message), bytes as u64)
-        {
-            return self.push_when_full(locked, message, trace, policy);
+        let is_remote = bytes > 0;
+        if is_remote || state.pushed >= state.next_check_at {
+            let admission = self.reserve(state, (self.guarded_method_of)(&message), bytes as u64);
+            if admission != Admission::Append {
+                return self.push_when_full(locked, message, trace, admission);
+            }
         }
 
         self.append(locked, Item::new(message, trace));
@@ -90,14 +104,14 @@ impl<M: Send + 'static> Mailbox<M> {
     /// Appends an untraced local message if there is known to be room. Otherwise returns the message, for a path that
     /// recounts the room, applies the overflow policy or waits in turn.
     ///
-    /// Guards need no check here, because `next_check_at` is 0 while any method is full.
+    /// Method guards need no check here, because `next_check_at` is 0 while any method is full.
     #[inline]
     pub(crate) fn try_push(&self, message: M) -> Result<(), M> {
         let locked = match self.shared.locked.try_lock() {
             Some(locked) => locked,
             None => self.lock_contended(),
         };
-        if locked.state.is_shut || locked.state.pushed >= locked.state.next_check_at {
+        if locked.state.refuses_messages || locked.state.pushed >= locked.state.next_check_at {
             return Err(message);
         }
 
@@ -112,15 +126,16 @@ impl<M: Send + 'static> Mailbox<M> {
     #[inline(never)]
     fn push_when_full(
         &self,
-        mut locked: Guard<'_, M>,
+        mut locked: LockedQueue<'_, M>,
         message: M,
         trace: Option<TraceContext>,
-        policy: Overflow,
+        admission: Admission,
     ) -> Result<Dropped<M>, Refused<M>> {
-        match policy {
-            Overflow::Refuse | Overflow::Wait => Err(Refused::Full(message)),
-            Overflow::DropNewest => Ok(Some(message)),
-            Overflow::DropOldest => {
+        match admission {
+            Admission::Append => unreachable!("the mailbox is full"),
+            Admission::Refuse => Err(Refused::Full(message)),
+            Admission::Discard => Ok(Some(message)),
+            Admission::ReplaceOldest => {
                 let dropped = locked.queue.take_first_message();
                 self.append(locked, Item::new(message, trace));
                 Ok(dropped)
@@ -128,9 +143,11 @@ impl<M: Send + 'static> Mailbox<M> {
         }
     }
 
+    /// Queues the message, and wakes the actor if it is waiting.
+    ///
     /// Always inlined, because a call would copy the message once more.
     #[inline(always)]
-    fn append(&self, mut locked: Guard<'_, M>, message: Item<M>) {
+    fn append(&self, mut locked: LockedQueue<'_, M>, message: Item<M>) {
         locked.state.note_pushed(1);
         locked.queue.push_back(message);
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
@@ -144,7 +161,7 @@ impl<M: Send + 'static> Mailbox<M> {
         let mut locked = self.shared.locked.lock();
         let Locked { state, queue } = &mut *locked;
         let count = messages.len();
-        if state.is_shut || count == 0 {
+        if state.refuses_messages || count == 0 {
             return Verdict::Go;
         }
 
@@ -152,7 +169,7 @@ impl<M: Send + 'static> Mailbox<M> {
         let mut full = Vec::new();
         while let Some(item) = messages.pop() {
             if has_full_methods && let Some(message) = item.message() {
-                state.note_if_full((self.guarded)(message), &mut full);
+                state.note_if_full((self.guarded_method_of)(message), &mut full);
             }
             queue.push_back(item);
         }
@@ -181,9 +198,9 @@ impl<M: Send + 'static> Mailbox<M> {
         }
 
         // `pressure` holds the sizes of remote messages and the waiting senders, so there are none of either.
-        let is_ready = !queue.is_empty();
-        self.note_taken(state, is_ready, task);
-        Self::swap_or_shrink(is_ready, queue, batch)
+        let has_items = !queue.is_empty();
+        self.note_taken(state, has_items, task);
+        Self::swap_or_shrink(has_items, queue, batch)
     }
 
     /// Awaits [`Mailbox::poll_take`]. It is cancel safe, because nothing is taken until the future completes.
@@ -198,16 +215,16 @@ impl<M: Send + 'static> Mailbox<M> {
     #[inline(never)]
     fn take_slow_path(
         &self,
-        mut locked: Guard<'_, M>,
+        mut locked: LockedQueue<'_, M>,
         batch: &mut Queue<Item<M>>,
         task: &Context<'_>,
     ) -> Poll<Result<(), SmallReason>> {
         let Locked { state, queue } = &mut *locked;
-        let is_ready = !queue.is_empty();
+        let has_items = !queue.is_empty();
         if !matches!(state.stop_request, StopRequest::No)
-            && let Some(reason) = state.take_exit_reason(is_ready)
+            && let Some(reason) = state.take_exit_reason(has_items)
         {
-            state.closed = true;
+            state.is_closed = true;
             return Poll::Ready(Err(reason));
         }
 
@@ -215,11 +232,11 @@ impl<M: Send + 'static> Mailbox<M> {
             state.pressure.batch_bytes_each = state.queue_bytes_each();
             state.pressure.queue_bytes = 0;
         }
-        self.note_taken(state, is_ready, task);
+        self.note_taken(state, has_items, task);
         let has_waiters = !state.pressure.waiting.is_empty();
         let wakeups = if has_waiters { Some(self.take_waiters_for_batch(state)) } else { None };
 
-        let taken = Self::swap_or_shrink(is_ready, queue, batch);
+        let taken = Self::swap_or_shrink(has_items, queue, batch);
         drop(locked);
         if let Some(wakeups) = wakeups {
             wakeups.wake(self);
@@ -230,11 +247,11 @@ impl<M: Send + 'static> Mailbox<M> {
     /// Makes the queue the next batch. If there is nothing to take, frees the memory that an idle actor does not need.
     #[inline]
     fn swap_or_shrink(
-        is_ready: bool,
+        has_items: bool,
         queue: &mut Queue<Item<M>>,
         batch: &mut Queue<Item<M>>,
     ) -> Poll<Result<(), SmallReason>> {
-        if is_ready {
+        if has_items {
             std::mem::swap(queue, batch);
             return Poll::Ready(Ok(()));
         }
@@ -264,45 +281,41 @@ impl<M: Send + 'static> Mailbox<M> {
 }
 
 impl AnyMailbox {
-    /// Accounts for a message when the fast check for room is inconclusive. If there is no room, fails with the policy to
-    /// apply, whose effect has been accounted for.
+    /// Decides what happens to a message for which there may be no room, and updates the counts accordingly.
     #[cold]
-    fn reserve(
-        &self,
-        state: &mut State,
-        method: Option<usize>,
-        bytes: u64,
-    ) -> Result<(), Overflow> {
-        state.tell_watches(if bytes > 0 { Incoming::Remote } else { Incoming::Local });
-        let has_bytes = state.has_bytes(bytes, self.handled());
-        if has_bytes && self.has_room_for(method, state) {
+    fn reserve(&self, state: &mut State, method: Option<usize>, bytes: u64) -> Admission {
+        let is_remote = bytes > 0;
+        state.tell_watches(if is_remote { Incoming::Remote } else { Incoming::Local });
+
+        let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
+        if has_room_for_bytes && self.has_room_for(method, state) {
             state.add_queue_bytes(bytes);
-            return Ok(());
+            return Admission::Append;
         }
 
         match self.overflow {
-            Overflow::DropOldest if has_bytes => {
+            Overflow::DropOldest if has_room_for_bytes => {
                 if state.queued() > 0 {
                     state.note_evicted();
                 }
                 state.add_queue_bytes(bytes);
-                Err(Overflow::DropOldest)
+                Admission::ReplaceOldest
             }
             Overflow::DropNewest => {
                 state.pressure.dropped += 1;
-                Err(Overflow::DropNewest)
+                Admission::Discard
             }
-            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => Err(Overflow::Refuse),
+            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => Admission::Refuse,
         }
     }
 
     /// Records that the actor takes the queue, or begins to wait because that is empty.
     #[inline]
-    fn note_taken(&self, state: &mut State, is_ready: bool, task: &Context<'_>) {
+    fn note_taken(&self, state: &mut State, has_items: bool, task: &Context<'_>) {
         state.batch_queued_at = state.queued_at;
         state.taken = state.pushed;
-        state.is_actor_waiting = !is_ready;
-        if !is_ready {
+        state.is_actor_waiting = !has_items;
+        if !has_items {
             self.waker.get_or_init(|| task.waker().clone());
         }
     }
@@ -310,8 +323,8 @@ impl AnyMailbox {
     /// Returns how many accepted messages the actor has not begun.
     #[inline]
     fn note_closed(&self, state: &mut State) -> u64 {
-        state.closed = true;
-        state.is_shut = true;
+        state.is_closed = true;
+        state.refuses_messages = true;
         state.is_actor_waiting = false;
 
         let unhandled = state.pushed.saturating_sub(self.handled());
@@ -342,7 +355,7 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 
     pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
-        let method = (self.guarded)(&message);
+        let method = (self.guarded_method_of)(&message);
         let mut unsent = Some(message);
         self.append_when_room(method, None, &mut |queue| {
             let queue: &mut dyn std::any::Any = queue;

@@ -275,7 +275,7 @@ impl AnyMailbox {
         trace: Option<TraceContext>,
     ) -> bool {
         let mut locked = self.locked.lock();
-        if locked.state.is_shut {
+        if locked.state.refuses_messages {
             return false;
         }
 
@@ -299,7 +299,7 @@ impl AnyMailbox {
             let appended = poll_fn(|cx| {
                 let mut locked = self.locked.lock();
                 let state = &mut locked.state;
-                if state.is_shut {
+                if state.refuses_messages {
                     return Poll::Ready(Err(Refused::Closed(())));
                 }
                 if state.is_full(method) {
@@ -404,14 +404,14 @@ impl AnyMailbox {
     fn take_ready_waiters(&self, state: &mut State, room: u64) -> Wakeups {
         let handled = self.handled();
         let is_half_empty = state.is_half_empty(handled, self.capacity);
-        let has_bytes = state.has_bytes(1, handled);
+        let has_room_for_bytes = state.has_room_for_bytes(1, handled);
         let waiting = &mut state.pressure.waiting;
         let headroom = if waiting.has_senders() { 0 } else { self.capacity / 2 };
 
         let mut senders = waiting.share_slots(handled);
         senders.extend(waiting.take_first(room.saturating_sub(senders.len() as u64)));
         let paused = waiting.take_paused(&|paused| {
-            is_half_empty || (has_bytes && paused.slots >= paused.excess + headroom)
+            is_half_empty || (has_room_for_bytes && paused.slots >= paused.excess + headroom)
         });
 
         self.update_attention(state);

@@ -148,15 +148,16 @@ pub(crate) fn cast_wait_remote(
     })
 }
 
-/// Awaits `room` for a cast to `receiver`, and records the wait. `full` returns the receiver if it is local and its
-/// mailbox is full.
+/// Awaits `room` for a cast, and records the wait. The closures are called only while `room` is pending:
+/// - `describe_receiver` names the receiver in the record of the wait.
+/// - `full_local_receiver` returns the receiver if it is local and its mailbox is full.
 ///
-/// Fails if that actor's own task is the one that waits. As for a call, a poll with another waker is not such a wait.
+/// Fails if the receiver's own task is the one that waits. As for a call, a poll with another waker is not such a wait.
 pub(crate) fn wait_for_room<F: Future + Unpin>(
     mut room: F,
     method: CalledMethod,
-    receiver: impl Fn() -> Callee,
-    full: impl Fn() -> Option<Arc<dyn AnyCell>>,
+    describe_receiver: impl Fn() -> Callee,
+    full_local_receiver: impl Fn() -> Option<Arc<dyn AnyCell>>,
 ) -> impl Future<Output = Result<F::Output, CastError>> {
     let mut waiting = Waiting::default();
     poll_fn(move |cx| {
@@ -165,7 +166,7 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
         }
 
         if current_actor().is_some()
-            && let Some(cell) = full()
+            && let Some(cell) = full_local_receiver()
             && let Some(activity) = cell.activity()
             && activity.is_woken_by(cx.waker())
         {
@@ -173,7 +174,9 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
             return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
         }
 
-        waiting.on_pending(WakeBy::Waker(cx.waker()), || Some((receiver(), Awaited::Room(method))));
+        waiting.on_pending(WakeBy::Waker(cx.waker()), || {
+            Some((describe_receiver(), Awaited::Room(method)))
+        });
         Poll::Pending
     })
 }

@@ -111,11 +111,11 @@ impl Node {
             };
         awaiting::collect(&cell);
         if let Err(failed) = begun {
-            return Started { cell: None, later: actor_task.ending.fail(failed) };
+            return Started { cell: None, later: actor_task.exit_reporter.fail(failed) };
         }
         drop(inline);
 
-        let later = actor_task.ending.defer();
+        let later = actor_task.exit_reporter.defer();
         let task =
             Box::pin(AsActor::new(serial, Observed::new(Arc::clone(&cell), actor_task.live())));
         let threads = Threads { on_thread: A::ON_THREAD, on_service_thread: A::ON_SERVICE_THREAD };
@@ -243,7 +243,7 @@ impl Node {
     /// demonitors to other nodes are sent on `lane`. Returns `false` if the actor was already torn down.
     pub(crate) fn tear_down(&self, cell: &dyn AnyCell, lane: LaneKey, reason: ExitReason) -> bool {
         let pid = cell.core().pid();
-        let Some(mut end) = cell.core().end(reason) else {
+        let Some(mut end) = cell.core().mark_exited(reason) else {
             return false;
         };
         if cell.is_actor() {
@@ -261,11 +261,11 @@ impl Node {
         // The cell must not be removed earlier, because monitoring an actor that is not found yields a `Down` at once.
         self.0.cells.remove(&pid.serial());
 
-        let ExitCleanup { reason, farewell, .. } = end;
+        let ExitCleanup { reason, notifications, .. } = end;
         self.log_exit(cell.core(), &reason);
         self.platform().note_exit(cell.core().type_name(), &reason);
-        if let Some(farewell) = farewell {
-            self.notify_bonds(cell, lane, farewell, &reason);
+        if let Some(notifications) = notifications {
+            self.notify_bonds(cell, lane, notifications, &reason);
         }
 
         // This comes last, so that observers of the exit find the name free, the mailbox closed and the signals sent.
@@ -274,13 +274,13 @@ impl Node {
     }
 
     /// The short path of [`Node::tear_down`] for a `Normal` exit. Returns `false`, and does nothing, unless the actor is
-    /// [plain](Core::end_if_plain).
+    /// [plain](Core::exit_if_plain).
     ///
     /// It skips names, services, the parent and bonds, which such an actor lacks, and the journal and the simulator, which
     /// ignore a `Normal` exit.
     pub(crate) fn tear_down_if_plain(&self, cell: &dyn AnyCell) -> bool {
         let core = cell.core();
-        if !core.end_if_plain() {
+        if !core.exit_if_plain() {
             return false;
         }
 
@@ -302,14 +302,14 @@ impl Node {
         &self,
         cell: &dyn AnyCell,
         lane: LaneKey,
-        mut farewell: ExitNotifications,
+        mut notifications: ExitNotifications,
         reason: &ExitReason,
     ) {
         let pid = cell.core().pid();
         // Notify other nodes first. The node's shutdown may be waiting for one of the local actors, and closes the
         // sessions as soon as that actor exits.
-        farewell.links.sort_by_key(AnyPid::is_local);
-        farewell.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
+        notifications.links.sort_by_key(AnyPid::is_local);
+        notifications.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
         if let Some(parent) = cell.core().parent()
             && !parent.is_local()
             && self.is_closing()
@@ -318,22 +318,22 @@ impl Node {
             parent.home().send_notice(cell.core().lane(), &Header::Leaving);
         }
 
-        let exits = farewell.links.into_iter().map(|other| {
+        let exits = notifications.links.into_iter().map(|other| {
             let reason = self.exit_reason_for(&other, cell.core(), reason);
             (other, Signal::Exit { from: pid.clone(), reason, linked: true })
         });
         let exits = exits.collect();
         cell.core().send_exit_signals(self, exits);
 
-        for (watcher, monitor) in farewell.watchers {
+        for (watcher, monitor) in notifications.watchers {
             let target = pid.clone();
             let reason = reason.clone();
             self.signal_by(lane, &watcher, Signal::Down { monitor, target, reason });
         }
-        for (monitor, target) in farewell.monitors {
+        for (monitor, target) in notifications.monitors {
             self.signal_by(lane, &target, Signal::Demonitor { watcher: pid.clone(), monitor });
         }
-        for other in &farewell.bonded {
+        for other in &notifications.bonded {
             other.home().unbond(pid.serial());
         }
     }

@@ -2,9 +2,10 @@
 //! senders send directly. Otherwise they queue their casts, and `driver` sends them.
 //! The path of a cast is in `cast` and `queue`, and that of a caller in `lookup`.
 //!
-//! A router binds to a pid, and a closed mailbox returns its casts. Putting the key on each message would cost bytes and a
-//! lookup. Forwarding by the old node needs hop limits, and keeps a leaving node alive. With one lane for each shard, a
-//! long cast would delay the other senders to that shard.
+//! A router binds to a pid, and a closed mailbox returns its casts. Three other designs were rejected:
+//! - Putting the key on each message would cost bytes and a lookup.
+//! - Forwarding by the old node would need hop limits, and keep a leaving node alive.
+//! - With one lane for each shard, a long cast would delay the other senders to that shard.
 
 mod cast;
 mod instance;

@@ -1,4 +1,9 @@
 //! The driver of `proto::supervision`: it passes inputs to the state machine, and performs the outputs.
+//!
+//! The driver also keeps three claims for each child in step with the state machine:
+//! - A *reservation* holds an address of a child that is running or is going to start.
+//! - An *assignment* counts a child towards the node on which it was placed.
+//! - A *candidacy* enters this supervisor in the election of who runs a singleton.
 
 use std::fmt;
 
@@ -43,7 +48,7 @@ impl Supervisor {
 
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
-        if self.may_be_owned {
+        if self.may_be_in_unit {
             self.branch.addresses.add(key, &spec, cx.node());
             if let Shutdown::After(time) = spec.shutdown {
                 self.branch.shutdown_times.lock().insert(key, time);
@@ -72,53 +77,68 @@ impl Supervisor {
 
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
-        let about = self.state.child_of(&input);
+        // These need the state from before the input.
+        let child = self.state.child_of(&input);
         self.inherit_reservations(&input);
-        self.note_planned_stop(about, &input);
+        self.note_planned_stop(child, &input);
 
         let mut outbox = Vec::new();
         self.state.handle(self.started.elapsed(), input, &mut outbox);
-        if self.state.is_shutting_down() {
-            self.branch.note_stopping();
-        }
-
-        // Do this before performing the outputs, so that the next placement does not count this child.
-        if let Some(key) = about
-            && !self.is_active(key)
-        {
-            self.release_assignment(key);
-        }
-        for output in &outbox {
-            if let Output::Finished { key } = output {
-                self.announce_finished(*key);
-            }
-        }
-        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
-        // giving up.
-        self.withdraw_unwanted(about);
-        if let Some(key) = about {
-            self.update_reservations(key, cx.node());
-        }
-
-        self.reports.set_started_urgent(!self.can_defer_start_report());
-
+        self.prepare_for_outputs(child, &outbox, cx);
         for output in outbox {
             self.perform(output, cx);
         }
 
-        if self.may_be_owned {
-            let is_starting_child = !self.cancels.is_empty();
-            let due = if is_starting_child { None } else { self.state.deadline() };
-            *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
-        }
+        self.publish_backoff_end();
         self.set_alarm(cx);
+    }
+
+    /// Updates the driver's records to match the new state. `child` is the one that the input referred to.
+    fn prepare_for_outputs(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
+        if self.state.is_shutting_down() {
+            self.branch.note_stopping();
+        }
+
+        // The next placement must not count a child that is no longer active.
+        if let Some(key) = child
+            && !self.is_active(key)
+        {
+            self.release_assignment(key);
+        }
+
+        // Announce a finish early, because it is published through the candidacy, which the next step might withdraw.
+        for output in outbox {
+            if let Output::Finished { key } = output {
+                self.announce_finished(*key);
+            }
+        }
+
+        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
+        // giving up.
+        self.withdraw_candidacy_if_unwanted(child);
+        if let Some(key) = child {
+            self.update_reservations(key, cx.node());
+        }
+
+        self.reports.set_started_urgent(!self.can_defer_start_report());
+    }
+
+    /// Records for the supervisor's unit when the current backoff ends, unless a child is starting.
+    fn publish_backoff_end(&self) {
+        if !self.may_be_in_unit {
+            return;
+        }
+
+        let is_starting_child = !self.starts_in_progress.is_empty();
+        let due = if is_starting_child { None } else { self.state.deadline() };
+        *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
     }
 
     /// Whether nothing depends on the success of the start in progress, so that its report need not wake the supervisor.
     fn can_defer_start_report(&self) -> bool {
         let Some(key) = self.state.deferrable_start() else { return false };
         !self.affects_election(key)
-            && !self.records.get(&key).is_some_and(ChildRecord::has_inherited)
+            && !self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
     }
 
     /// Handles all queued reports.
@@ -203,12 +223,12 @@ impl Supervisor {
                 self.start_child_task(key, cx);
             }
             Output::Cancel { key, shutdown } => {
-                if let Some(cancel) = self.cancels.remove(&key) {
+                if let Some(cancel) = self.starts_in_progress.remove(&key) {
                     let _ = cancel.send(shutdown);
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            // `handle_input` has announced this already.
+            // `prepare_for_outputs` has announced this already.
             Output::Finished { .. } => {}
             Output::Forget { key } => self.forget_child(key, cx),
             Output::Answer { request_id, answer } => {
@@ -224,7 +244,7 @@ impl Supervisor {
     fn forget_child(&mut self, key: ChildKey, cx: &Cx<Self>) {
         // The candidacy of a finished singleton stays, because it announces the finish to the standbys.
         if !self.has_finished(key) {
-            self.withdraw(key);
+            self.withdraw_candidacy(key);
         }
         self.release_assignment(key);
 
@@ -234,7 +254,7 @@ impl Supervisor {
             self.cancel_reservations(key, &mut record);
             record.discard(cx.pid().any());
         }
-        self.withdraw_if_finish_is_known(key, cx.node());
+        self.withdraw_candidacy_if_finish_is_known(key, cx.node());
     }
 
     /// Stops the supervisor, whose children have all stopped.

@@ -181,7 +181,7 @@ impl Supervisor {
 
     /// Checks whether a singleton that has finished runs again under another supervisor.
     pub(super) fn check_finished_name(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        self.withdraw_if_finish_is_known(key, cx.node());
+        self.withdraw_candidacy_if_finish_is_known(key, cx.node());
 
         // Changes among the candidates are not reported, so a supervisor that waits for them has to look again.
         let otherwise = if self.was_added_and_removed(key) { Sight::InDoubt } else { Sight::Own };
@@ -193,12 +193,12 @@ impl Supervisor {
     }
 
     /// Only the initial children are few enough to remember. The finish of another is announced until the standbys know of it.
-    pub(super) fn withdraw_if_finish_is_known(&mut self, key: ChildKey, node: &Node) {
+    pub(super) fn withdraw_candidacy_if_finish_is_known(&mut self, key: ChildKey, node: &Node) {
         if let Some(watched) = self.watched_names.get(&key)
             && self.was_added_and_removed(key)
             && is_finish_known(node, &watched.name)
         {
-            self.withdraw(key);
+            self.withdraw_candidacy(key);
         }
     }
 

@@ -81,7 +81,7 @@ impl Supervisor {
         // Through the link, the owner would exit with `Shutdown` and without its `terminate`, or not at all if it traps exits.
         cx.unlink(&owner);
 
-        let limit = if self.rules.counts_failed_starts {
+        let limit = if self.rules.has_explicit_intensity {
             "more restarts than allowed by `children_intensity`"
         } else {
             "more than three restarts in five seconds"

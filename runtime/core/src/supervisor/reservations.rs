@@ -51,7 +51,7 @@ impl ChildRecord {
         all.own.push(reservation);
     }
 
-    pub(super) fn has_inherited(&self) -> bool {
+    pub(super) fn has_inherited_reservations(&self) -> bool {
         self.reservations.as_ref().is_some_and(|all| !all.inherited.is_empty())
     }
 }
@@ -79,7 +79,9 @@ impl Supervisor {
                 let all = record.reservations.get_or_insert_default();
                 all.inherited.extend(left.reservations);
                 all.has_given_up = left.has_given_up;
-            } else if !self.cancels.is_empty() && !matches!(input, Input::StartFailed { .. }) {
+            } else if !self.starts_in_progress.is_empty()
+                && !matches!(input, Input::StartFailed { .. })
+            {
                 // The child's start may not have been reported yet.
                 self.branch.add_left(left);
             }
@@ -87,8 +89,8 @@ impl Supervisor {
     }
 
     /// A branch that is stopped on purpose may be started again, so its casts keep their time even if it had given up.
-    pub(super) fn note_planned_stop(&mut self, about: Option<ChildKey>, input: &Input) {
-        let Some(key) = about else { return };
+    pub(super) fn note_planned_stop(&mut self, child: Option<ChildKey>, input: &Input) {
+        let Some(key) = child else { return };
         let Some(record) = self.records.get_mut(&key) else { return };
         let Some(all) = &mut record.reservations else { return };
         let Some(child) = self.state.children().get(key) else { return };

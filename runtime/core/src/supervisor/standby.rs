@@ -100,7 +100,7 @@ impl Supervisor {
 
     /// Lets the standbys try if a singleton with a backoff keeps crashing, because this supervisor will never give up.
     pub(super) fn fail_over_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        if !self.rules.counts_failed_starts
+        if !self.rules.has_explicit_intensity
             && self.election.standing(key) == Some(Standing::Holder)
             && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
         {
@@ -116,9 +116,9 @@ impl Supervisor {
         }
     }
 
-    /// Withdraws the candidacies for children that will not be started again. `about` is the child that the last input
+    /// Withdraws the candidacies for children that will not be started again. `child` is the one that the last input
     /// referred to.
-    pub(super) fn withdraw_unwanted(&mut self, about: Option<ChildKey>) {
+    pub(super) fn withdraw_candidacy_if_unwanted(&mut self, child: Option<ChildKey>) {
         if self.watched_names.is_empty() {
             return;
         }
@@ -126,11 +126,11 @@ impl Supervisor {
         let mut keys: Vec<_> = if self.state.affects_all() {
             self.watched_names.keys().copied().collect()
         } else {
-            about.into_iter().collect()
+            child.into_iter().collect()
         };
         keys.retain(|key| !self.state.wants(*key) && !self.owes_outcome(*key));
         for key in keys {
-            self.withdraw(key);
+            self.withdraw_candidacy(key);
         }
     }
 
@@ -140,7 +140,7 @@ impl Supervisor {
         !self.watched_names.is_empty() || child.is_some_and(|child| child.rules.has_cluster_name)
     }
 
-    pub(super) fn withdraw(&mut self, key: ChildKey) {
+    pub(super) fn withdraw_candidacy(&mut self, key: ChildKey) {
         self.watched_names.remove(&key);
         self.election.leave(key);
     }
@@ -157,7 +157,7 @@ impl Supervisor {
         let Some(names) = cx.node().registry() else { return false };
         let Some(sight) = self.observe_name(key, names, cx) else { return false };
         if cx.node().is_past_requests(Phase::Move) && !self.owes_outcome(key) {
-            self.withdraw(key);
+            self.withdraw_candidacy(key);
             return false;
         }
 

@@ -41,7 +41,7 @@ impl Supervisor {
 
     /// Handles the outcome of a start.
     pub(super) fn on_start_report(&mut self, key: ChildKey, mut report: Input, cx: &Cx<Self>) {
-        let is_wanted = self.cancels.remove(&key).is_some();
+        let is_wanted = self.starts_in_progress.remove(&key).is_some();
         if let Input::StartFailed { error, .. } = &mut report {
             if is_wanted && self.start_elsewhere(key, error, cx) {
                 return;
@@ -201,7 +201,7 @@ impl Supervisor {
         }
 
         let (cancel, cancelled) = oneshot::channel();
-        self.cancels.insert(key, cancel);
+        self.starts_in_progress.insert(key, cancel);
         let start = Arc::clone(&record.spec.start);
         let node = cx.node().clone();
         let starting = async move {

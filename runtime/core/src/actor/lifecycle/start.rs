@@ -1,4 +1,4 @@
-//! Whether an actor's start has succeeded, and waiting until that is decided.
+//! Whether an actor's start has succeeded, waiting until that is decided, and when its timeout restarts.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -12,7 +12,31 @@ pub(super) struct Start(AtomicU8);
 const HAS_SUCCEEDED: u8 = 1;
 const IS_AWAITED: u8 = 2;
 
+/// Whether `init` is waiting in one of the node's queues. If so, its timeout starts again when it expires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StartWait {
+    None,
+    Queued,
+    /// `init` has left the queue since its timeout began.
+    Over,
+}
+
 impl Core {
+    pub(crate) fn set_start_wait(&self, wait: StartWait) {
+        self.lifecycle.lock().start_wait = wait;
+    }
+
+    /// Called when the timeout of `init` has expired. Returns whether the timeout restarts, which it does if `init` has
+    /// spent part of it in a queue.
+    pub(crate) fn take_start_wait(&self) -> bool {
+        let wait = &mut self.lifecycle.lock().start_wait;
+        let has_waited = *wait != StartWait::None;
+        if *wait == StartWait::Over {
+            *wait = StartWait::None;
+        }
+        has_waited
+    }
+
     pub(crate) fn has_started(&self) -> bool {
         self.start.0.load(Ordering::Acquire) & HAS_SUCCEEDED != 0
     }

@@ -34,13 +34,13 @@ pub(super) struct TakenMessages<'a, A: Actor> {
 
 /// What [`TakenMessages::begin_first`] has found.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum First {
+pub(super) enum FastPath {
     /// A message whose handler must run next.
-    Begun,
+    Ready,
     /// An empty batch, with no stop request, gate, waiting sender or priority item to attend to.
     Empty,
     /// Anything that the fast path cannot decide.
-    Other,
+    Undecided,
 }
 
 /// What an actor's loop does next.
@@ -48,7 +48,7 @@ pub(super) enum Next<M> {
     /// Handle this item. If it is an event, it is already in the form that the actor sees.
     Item(Item<M>),
     /// Handle nothing, because the item was postponed or is no longer wanted.
-    Nothing,
+    Skip,
     /// Wait for the gate.
     Gate,
     /// Wait for the mailbox: the batch is empty, or the actor has to stop.
@@ -72,32 +72,32 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
     /// The message stays in the batch until it is passed to the handler. Returning it would copy it piecewise and then as a
     /// whole, which stalls the processor for longer than a small handler takes.
     #[inline]
-    pub(super) fn begin_first(&mut self, actor: &A, cell: &ActorCell<A>) -> First {
+    pub(super) fn begin_first(&mut self, actor: &A, cell: &ActorCell<A>) -> FastPath {
         if self.needs_checks(cell) || self.has_priority_items() {
-            return First::Other;
+            return FastPath::Undecided;
         }
 
-        let Some(item) = self.batch.front() else { return First::Empty };
-        let Item::Message(message) = item else { return First::Other };
+        let Some(item) = self.batch.front() else { return FastPath::Empty };
+        let Item::Message(message) = item else { return FastPath::Undecided };
         if waits_for(actor, message).is_some() || A::is_given_up(message) {
-            return First::Other;
+            return FastPath::Undecided;
         }
 
         cell.mailbox.note_handled();
         cell.activity.begin(A::method_index(message));
-        First::Begun
+        FastPath::Ready
     }
 
     /// Decides what to do when the fast path has begun no handler.
     #[inline]
-    pub(super) fn next_after(
+    pub(super) fn next_slow(
         &mut self,
-        first: First,
+        fast_path: FastPath,
         actor: &A,
         cell: &ActorCell<A>,
     ) -> Next<A::Message> {
         // For an empty batch, `begin_next` would only repeat the checks of `begin_first`.
-        if first == First::Empty {
+        if fast_path == FastPath::Empty {
             return Next::Wait;
         }
         self.begin_next(actor, cell)
@@ -189,7 +189,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
             if let Some(call) = item.into_message() {
                 cell.any().refuse(&mut Typed::<A>::new(call), CallError::NoProc);
             }
-            return Next::Nothing;
+            return Next::Skip;
         }
 
         if let Some(gate) = self.cx.any_gate() {
@@ -241,7 +241,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
             && let Some(method) = waits_for(actor, message)
         {
             self.postponed.get_or_insert_default().postpone(cell, method, Typed::<A>::erase(item));
-            return Next::Nothing;
+            return Next::Skip;
         }
 
         unless_given_up(cell, item)
@@ -252,7 +252,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
     fn on_event(&mut self, info: Info, cell: &ActorCell<A>) -> Next<A::Message> {
         if info.is::<Inherit>() {
             self.inherit(cell);
-            return Next::Nothing;
+            return Next::Skip;
         }
         if info.is::<SessionLost>() {
             if let Some(postponed) = self.postponed.as_mut()
@@ -260,12 +260,12 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
             {
                 postponed.keep_marker(marker);
             }
-            return Next::Nothing;
+            return Next::Skip;
         }
 
-        let Some(info) = self.cx.unwrap(info) else { return Next::Nothing };
+        let Some(info) = self.cx.unwrap(info) else { return Next::Skip };
         if stops_with_parent(cell, &info) {
-            return Next::Nothing;
+            return Next::Skip;
         }
         Next::Item(Item::Info(info))
     }
@@ -306,7 +306,7 @@ fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Nex
         return Next::Item(item);
     }
     refuse_given_up(cell, Typed::<A>::erase(item));
-    Next::Nothing
+    Next::Skip
 }
 
 #[cold]

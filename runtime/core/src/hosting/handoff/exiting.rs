@@ -37,7 +37,7 @@ impl Handoff {
     #[must_use]
     pub fn exit_reason(&self) -> Option<ExitReason> {
         let actor = self.state.lock().actor();
-        actor?.core().ended()
+        actor?.core().exit_reason()
     }
 
     /// Records that the instance has lost its name, its shard or its saved state, so that the stale casts which it leaves

@@ -169,7 +169,7 @@ impl State {
         } else if operation.purpose.request_id().is_none() {
             child.note_start_failure(&error);
             if self.rules.is_restart || !matches!(operation.purpose, Purpose::Init) {
-                child.note_failed_restart(&error, self.rules.counts_failed_starts);
+                child.note_failed_restart(&error, self.rules.has_explicit_intensity);
             }
         }
 

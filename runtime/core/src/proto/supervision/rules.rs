@@ -120,7 +120,7 @@ pub(crate) struct Rules {
     pub(crate) strategy: Strategy,
     pub(crate) intensity: Intensity,
     /// Whether the program has set the intensity, which then counts the failed starts and crashes of all children.
-    pub(crate) counts_failed_starts: bool,
+    pub(crate) has_explicit_intensity: bool,
     /// Whether the supervisor replaces an earlier instance. An initial child that cannot start may then become pending.
     pub(crate) is_restart: bool,
     /// Whether the supervisor runs the children that an actor owns.
@@ -139,7 +139,7 @@ impl Rules {
 
     pub(crate) fn set_intensity(&mut self, intensity: Intensity) {
         self.intensity = intensity;
-        self.counts_failed_starts = true;
+        self.has_explicit_intensity = true;
     }
 
     pub(crate) fn check(&self) -> Result<(), SpecError> {

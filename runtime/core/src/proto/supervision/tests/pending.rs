@@ -16,7 +16,7 @@ fn patient(id: &str) -> ChildRules {
 /// Returns a supervisor that allows one restart, as if that were the default.
 fn run() -> Run {
     let mut run = Run::new(Strategy::OneForOne, 1);
-    run.state.rules.counts_failed_starts = false;
+    run.state.rules.has_explicit_intensity = false;
     run
 }
 

@@ -51,7 +51,7 @@ impl Run {
         let rules = Rules {
             strategy,
             intensity,
-            counts_failed_starts: true,
+            has_explicit_intensity: true,
             is_restart: false,
             is_owned: false,
             auto_shutdown,
@@ -292,7 +292,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
         [Output::Forget { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
     );
     let mut rules = Rules {
-        counts_failed_starts: true,
+        has_explicit_intensity: true,
         is_restart: false,
         is_owned: false,
         strategy: Strategy::OneForOne,

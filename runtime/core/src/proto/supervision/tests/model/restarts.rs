@@ -32,7 +32,7 @@ impl Setbacks {
     pub(super) fn failed(&mut self, setup: &Setup, spec: &Spec, outcome: Outcome) {
         if outcome == Outcome::Lost {
             self.is_pending = true;
-        } else if setup.counts_failed_starts {
+        } else if setup.has_explicit_intensity {
             self.is_pending = false;
         } else if spec.outlasts_failed_starts {
             self.is_pending = true;
@@ -41,7 +41,7 @@ impl Setbacks {
 
     /// Whether the next restart does not count towards the intensity.
     pub(super) fn is_exempt(&self, setup: &Setup, spec: &Spec) -> bool {
-        self.is_pending || (spec.backoff.is_some() && !setup.counts_failed_starts)
+        self.is_pending || (spec.backoff.is_some() && !setup.has_explicit_intensity)
     }
 
     /// Returns `None` if the child is restarted at once.
