@@ -138,9 +138,10 @@ pub mod generated {
     pub use super::loading::load;
     pub use super::reminder_worker::{Codec, DueReminder, Progress, Reminding};
     pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
+    pub use super::sending::Sending;
     pub use super::serving::serve;
     pub use super::sweep::host_task;
-    pub use super::turn::{Sending, add_change, decline_if, end_turn};
+    pub use super::turn::{add_change, decline_if, end_turn};
     pub use super::waking::Receiver;
     pub use super::wire::{Occurrence, ReminderId};
 }
@@ -269,7 +270,7 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
 
     fn clear_state(&self) {
         let instance = turn::in_handler(self);
-        instance.state.lock().book().staged.clears = true;
+        instance.state.lock().book().staged.clears_state = true;
 
         if A::IS_STRICT {
             reminders::cancel_all(self);

@@ -264,7 +264,7 @@ impl Lane {
     }
 
     /// Waits until the writer may have work.
-    pub(crate) async fn has_work(&self) {
+    pub(crate) async fn wait_for_work(&self) {
         self.work.notified().await;
     }
 

@@ -9,7 +9,7 @@ use starlings_runtime::{BoxFuture, CallError, Escaped, RefCall, RefError, Target
 use tokio::time::Instant;
 
 use super::Durable;
-use super::turn::encode_message;
+use super::sending::encode_message;
 use super::wire::{Request, Response, encode};
 use crate::error::TableError;
 

@@ -67,7 +67,7 @@ impl Instance {
     pub(crate) fn is_outdated(&self) -> bool {
         self.traits.is_durable
             && self.traits.will_be_restarted
-            && self.in_rows().is_none()
+            && self.row_storage().is_none()
             && self.tables.has_rows()
     }
 
@@ -81,7 +81,7 @@ impl Instance {
         let open = &mut || (self.tables.node().platform().random(), now);
         let added = self.add_to_commit(|state| {
             let book = state.book();
-            let bytes = if update.clears {
+            let bytes = if update.clears_state {
                 0
             } else {
                 update.encoded.as_ref().unwrap_or_else(|| book.current()).0.len()

@@ -35,10 +35,10 @@ pub(super) const CHANGES_BYTES_MAX: usize = 512 << 10;
 pub(crate) struct Book {
     /// The outbox and the request IDs, if the store has the format of 0.1.4.
     pub(super) ledger: Ledger,
-    /// The state as of the latest commit, or `None` while the actor has its first state and that is not stored.
+    /// The state as of the latest commit, or `None` while the actor has its initial state and that is not stored.
     pub(super) state: Option<Encoded>,
     /// The state that `init` has returned.
-    pub(super) first: Encoded,
+    pub(super) initial_state: Encoded,
     /// The fields in `state` that this build does not know.
     pub(super) unknown: Option<Box<UnknownFields>>,
     pub(super) releases: RecentReleases,
@@ -53,7 +53,7 @@ pub(crate) struct Book {
     /// The actor types to which this one sends.
     pub(super) receivers: &'static [Receiver],
     /// Set if the instance uses rows. Its ledger is then empty.
-    pub(super) in_rows: Option<Arc<InRows>>,
+    pub(super) row_storage: Option<Arc<RowStorage>>,
     pub(super) inbox: Inbox,
     /// The idempotent calls that wait for a lookup, and the recently added request IDs.
     pub(super) requests: Requests,
@@ -64,7 +64,7 @@ pub(crate) struct Book {
 }
 
 /// What an instance needs if its store keeps messages and request IDs as rows.
-pub(super) struct InRows {
+pub(super) struct RowStorage {
     /// The actor's own type.
     pub(super) receiver: Receiver,
     /// For how long a request ID is kept.
@@ -81,15 +81,26 @@ pub(super) type Resume = Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>
 #[derive(Debug)]
 pub enum Receipt {
     /// An ordinary cast or an event, which a rollback loses.
-    None,
+    Cast,
     /// An ordinary call. Nothing is recorded either.
-    Reply,
+    Call,
     /// A durable send, as its line and its number.
     Mark(LineId, u64),
     /// A durable send, as the key of its row.
     Row(Vec<u8>),
     /// An idempotent call.
-    Answer(Answer),
+    IdempotentCall(Answer),
+}
+
+impl Receipt {
+    /// Whether the receipt needs a commit even if the handler has changed nothing.
+    pub(super) const fn must_be_stored(&self) -> bool {
+        !matches!(self, Self::Cast | Self::Call)
+    }
+
+    pub(super) const fn is_call(&self) -> bool {
+        matches!(self, Self::Call | Self::IdempotentCall(_))
+    }
 }
 
 /// What the running handler has asked for.
@@ -100,19 +111,19 @@ pub(super) struct Staged {
     pub(super) changes: Vec<Change>,
     pub(super) changes_bytes: usize,
     /// Whether it has called `clear_state`.
-    pub(super) clears: bool,
+    pub(super) clears_state: bool,
     /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
     pub(super) is_declined: bool,
     /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
-    pub(super) ending: Option<Change>,
-    /// Whether the turn has an effect outside the store, for which `ending` must be committed too.
+    pub(super) reminder_change: Option<Change>,
+    /// Whether the turn has an effect outside the store, for which `reminder_change` must be committed too.
     pub(super) has_effects: bool,
 }
 
 impl Book {
     /// The state to which a rollback returns.
     pub(super) fn current(&self) -> &Encoded {
-        self.state.as_ref().unwrap_or(&self.first)
+        self.state.as_ref().unwrap_or(&self.initial_state)
     }
 
     pub(super) fn state_bytes(&self) -> usize {
@@ -160,8 +171,8 @@ impl State {
 }
 
 impl Instance {
-    pub(super) fn in_rows(&self) -> Option<Arc<InRows>> {
-        self.state.lock().book().in_rows.clone()
+    pub(super) fn row_storage(&self) -> Option<Arc<RowStorage>> {
+        self.state.lock().book().row_storage.clone()
     }
 
     /// Lets the actor handle what a task has read for it. Returns `false` if the actor takes no more messages.

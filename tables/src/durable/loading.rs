@@ -10,7 +10,7 @@ use super::Durable;
 use super::backlog::Backlogs;
 use super::conversion::OldRecord;
 use super::expiry::StoreClock;
-use super::in_memory::{Book, InRows, Resume};
+use super::in_memory::{Book, Resume, RowStorage};
 use super::record::split;
 use super::upkeep::Upkeep;
 use super::waking::Receiver;
@@ -21,11 +21,11 @@ use crate::state::instance::Instance;
 use crate::state::write_queue::WritePermit;
 use crate::store::StateKey;
 
-/// Makes an instance the owner of its record, and returns the stored state, or else the first one.
-pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
+/// Makes an instance the owner of its record, and returns the stored state, or else the initial one.
+pub async fn load<A: Durable>(initial_state: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
     let instance = Instance::of(cx).map_err(ExitReason::error)?;
     instance.note_loaded_type::<A>();
-    let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
+    let initial_state = instance.encode_strictly(&{ initial_state }).map_err(ExitReason::error)?;
     let node = instance.tables.node();
     Upkeep::join(node, A::RECEIVERS);
 
@@ -40,13 +40,17 @@ pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason>
     let (stored, old) = loaded.unwrap_or_default();
     let (actor, state, unknown) = match stored {
         Some(Loaded { actor, state, unknown }) => (actor, Some(state), unknown),
-        // The first state is decoded too, so that it is the same as after a rollback.
-        None => (node.read_kept(&first.0, first.1).map_err(ExitReason::error)?, None, None),
+        // The initial state is decoded too, so that it is the same as after a rollback.
+        None => (
+            node.read_kept(&initial_state.0, initial_state.1).map_err(ExitReason::error)?,
+            None,
+            None,
+        ),
     };
 
     let resume = Some(resume_of(cx, &instance));
     *instance.state.lock().book() =
-        Book { state, first, unknown, resume, receivers: A::RECEIVERS, ..Book::default() };
+        Book { state, initial_state, unknown, resume, receivers: A::RECEIVERS, ..Book::default() };
     let retention = Duration::from_secs(A::IDEMPOTENCY_SECS);
     let started = Box::pin(instance.start(old, Receiver::of::<A>(), retention)).await;
     instance.state.lock().note_error(started.as_ref().err());
@@ -83,8 +87,8 @@ impl Instance {
             }
             let clock = StoreClock::of(&self.tables, &self.key).await?;
             let backlogs = node.extension(Backlogs::default);
-            self.state.lock().book().in_rows =
-                Some(Arc::new(InRows { receiver, retention, clock, backlogs }));
+            self.state.lock().book().row_storage =
+                Some(Arc::new(RowStorage { receiver, retention, clock, backlogs }));
         } else {
             self.start_embedded(old.map(|old| old.ledger).unwrap_or_default(), retention);
         }

@@ -68,9 +68,9 @@ impl Instance {
         let channels = self.state.lock().book().inbox.take_unfinished();
 
         let is_singleton = self.key.kind.is_empty();
-        if !is_singleton && let Some(in_rows) = self.in_rows() {
-            let address = in_rows.receiver.address_of(&self.key);
-            wake(self.tables.node(), in_rows.receiver, address, channels);
+        if !is_singleton && let Some(row_storage) = self.row_storage() {
+            let address = row_storage.receiver.address_of(&self.key);
+            wake(self.tables.node(), row_storage.receiver, address, channels);
         }
     }
 

@@ -37,9 +37,10 @@ pub(super) fn memo_key(occurrence: &str, method: &str) -> Vec<u8> {
 impl Instance {
     /// Returns `None` if the store has no rows.
     pub(super) fn memo_rows(&self, key: &[u8], reply: Bytes) -> Option<[RowChange; 2]> {
-        let in_rows = self.in_rows()?;
-        let retention = in_rows.retention.max(Duration::from_secs(DAY_SECS));
-        let expiry = expiry_key(&self.key, in_rows.clock.deadline(&self.tables, retention), key);
+        let row_storage = self.row_storage()?;
+        let retention = row_storage.retention.max(Duration::from_secs(DAY_SECS));
+        let expiry =
+            expiry_key(&self.key, row_storage.clock.deadline(&self.tables, retention), key);
         Some([
             put(EXPIRIES, expiry.clone(), &()),
             put(REQUESTS, key.to_vec(), &Memo { expiry, reply }),

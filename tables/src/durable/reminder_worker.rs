@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use super::Durable;
 use super::local_calls::{Lent, Slot};
 use super::reminder_replies::memo_key;
+use super::sending::{encode_message, method_name};
 use super::sweep::SWEEP_INTERVAL;
-use super::turn::{encode_message, method_name};
 use super::wire::{
     Due, Occurrence, Proof, ReminderCall, ReminderId, Request, Response, Ticket, encode,
 };

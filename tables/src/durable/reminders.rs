@@ -129,8 +129,9 @@ impl Instance {
         let reply = turn(&mut |reply, is_err| {
             if !is_err {
                 counts = true;
-                let ending = self.prove(reminder.clone(), &due.proof, reply);
-                self.state.lock().book().staged.ending = ending.map(Change::without_caller);
+                let change = self.prove(reminder.clone(), &due.proof, reply);
+                self.state.lock().book().staged.reminder_change =
+                    change.map(Change::without_caller);
             }
         });
         MISSED.set(0);
@@ -147,7 +148,7 @@ impl Instance {
         self.remind(due, |on_reply| {
             on_reply(&Bytes::new(), false);
             let staged = std::mem::take(&mut self.state.lock().book().staged);
-            match self.commit_turn(None, Staged { has_effects: true, ..staged }, Receipt::Reply) {
+            match self.commit_turn(None, Staged { has_effects: true, ..staged }, Receipt::Call) {
                 Ok(()) => Ok(Bytes::new()),
                 Err(error) => Err(Response::Refused(error.to_string())),
             }

@@ -1,17 +1,19 @@
-//! Converts the messages and the receipt of a turn into the rows of its commit, and wakes the receivers after that commit.
+//! Durable sends: stages a turn's messages, converts them and its receipt into rows, and wakes the receivers after the commit.
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::CallError;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Gate as _, Problem};
+use starlings_runtime::service::{Gate as _, Problem, encode_with, refuse_commit};
+use starlings_runtime::{CallError, Cx, Node, Ref, RefError, Target};
 
-use super::in_memory::{CHANGES_BYTES_MAX, InRows, Receipt};
+use super::Durable;
+use super::in_memory::{CHANGES_BYTES_MAX, Receipt, RowStorage};
 use super::ledger::{Address, Answer};
 use super::stored::{
     Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
 };
-use super::turn::{Update, call_error};
+use super::turn::{Update, call_error, in_handler};
 use super::waking::wake;
 use super::wire::Message;
 use crate::proto::keys::bytes_of;
@@ -24,15 +26,65 @@ use crate::transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX};
 /// for the keys of the record and the end of a reminder.
 const TURN_BYTES_MAX: usize = TRANSACTION_BYTES_MAX - 2 * CHANGES_BYTES_MAX;
 
+/// The receiver of a durable send. It borrows the context, so that it cannot outlive the handler.
+#[expect(missing_debug_implementations, reason = "only generated code holds it")]
+pub struct Sending<'a, B> {
+    instance: Arc<Instance>,
+    to: Result<Address, RefError>,
+    receiver: PhantomData<&'a B>,
+}
+
+impl<'a, B: Durable> Sending<'a, B> {
+    pub(super) fn new<A: Durable>(cx: &'a Cx<A>, to: &Ref<B>) -> Self {
+        let target: &Target = (**to).as_ref();
+        let to = target.address::<B>().map(|(namespace, key)| Address {
+            actor: B::NAME.to_owned(),
+            namespace,
+            key,
+        });
+        Self { instance: in_handler(cx), to, receiver: PhantomData }
+    }
+
+    /// Adds a message to the turn.
+    pub fn push(&self, message: &B::Message) {
+        let to = match &self.to {
+            Ok(to) => to.clone(),
+            Err(error) => return refuse_commit(error),
+        };
+
+        match encode_message::<B>(self.instance.tables.node(), message) {
+            Ok(message) => self.instance.state.lock().book().staged.sends.push((to, message)),
+            Err(why) => refuse_commit(&why),
+        }
+    }
+}
+
+pub(super) fn method_name<A: Durable>(message: &A::Message) -> &'static str {
+    A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default()
+}
+
+/// Encodes a message, and checks that it can be decoded.
+pub(super) fn encode_message<A: Durable>(
+    node: &Node,
+    message: &A::Message,
+) -> Result<Message, String> {
+    let method = method_name::<A>(message);
+    let cannot_store = |why: String| format!("the arguments of `{method}` cannot be stored: {why}");
+
+    let arguments = encode_with(|out| A::encode_stored(message, out)).map_err(cannot_store)?;
+    node.decode_with(|| A::decode_stored(method, &arguments)).map_err(cannot_store)?;
+    Ok(Message { method: method.to_owned(), arguments: arguments.into() })
+}
+
 impl Instance {
     /// Fails if the inbox of one of the receivers is at its limit.
     pub(super) fn check_backlogs(
         &self,
-        in_rows: &InRows,
+        row_storage: &RowStorage,
         sends: &[(Address, Message)],
     ) -> Result<(), CallError> {
         let mut receivers = sends.iter().map(|(to, _)| to.state_key());
-        let Some(full) = receivers.find(|receiver| in_rows.backlogs.is_full(receiver)) else {
+        let Some(full) = receivers.find(|receiver| row_storage.backlogs.is_full(receiver)) else {
             return Ok(());
         };
 
@@ -40,7 +92,7 @@ impl Instance {
             "{} has a backlog of 64 MiB: let it handle its messages, or discard those that fail",
             actor_text(&full)
         );
-        let problem = Problem::error("BacklogFull", in_rows.receiver.name, &why).of(&self.pid);
+        let problem = Problem::error("BacklogFull", row_storage.receiver.name, &why).of(&self.pid);
         self.tables
             .node()
             .report_problem(problem.described("a call that sends to a full inbox was refused"));
@@ -50,7 +102,7 @@ impl Instance {
     /// Adds a turn to the open commit, with a row for each message and for the receipt. After an error, nothing is added.
     pub(super) fn commit_rows(
         self: &Arc<Self>,
-        in_rows: &Arc<InRows>,
+        row_storage: &Arc<RowStorage>,
         mut update: Update,
         sends: Vec<(Address, Message)>,
         receipt: Receipt,
@@ -67,13 +119,13 @@ impl Instance {
         // The receipt is in the same write as the state, so the message that was handled takes effect once.
         let mut request = None;
         match receipt {
-            Receipt::None | Receipt::Reply => {}
+            Receipt::Cast | Receipt::Call => {}
             Receipt::Mark(line, number) => rows.push(put(MARKS, bytes_of(&line), &number)),
             Receipt::Row(key) => rows.push(take(MESSAGES, key)),
-            Receipt::Answer(Answer { request_id, digest, reply, .. }) => {
+            Receipt::IdempotentCall(Answer { request_id, digest, reply, .. }) => {
                 check_size(reply.len(), VALUE_BYTES_MAX)?;
                 let row = RequestRow { digest, reply };
-                let expires_at = in_rows.clock.deadline(&self.tables, in_rows.retention);
+                let expires_at = row_storage.clock.deadline(&self.tables, row_storage.retention);
                 rows.extend(row.insert(&self.key, &request_id, expires_at));
                 request = Some((request_id, row));
             }
@@ -101,7 +153,7 @@ impl Instance {
         added.map_err(call_error)?;
 
         if !sent_bytes.is_empty() {
-            self.wake_after_commit(Arc::clone(in_rows), sent_bytes);
+            self.wake_after_commit(Arc::clone(row_storage), sent_bytes);
         }
         Ok(())
     }
@@ -123,7 +175,7 @@ impl Instance {
 
     fn wake_after_commit(
         self: &Arc<Self>,
-        in_rows: Arc<InRows>,
+        row_storage: Arc<RowStorage>,
         sent_bytes: OrdMap<Address, usize>,
     ) {
         // The instance owns the closure, so a strong reference would be a cycle.
@@ -132,20 +184,20 @@ impl Instance {
             if stored.is_ok()
                 && let Some(instance) = instance.upgrade()
             {
-                instance.on_sent(&in_rows, sent_bytes);
+                instance.on_sent(&row_storage, sent_bytes);
             }
         }));
     }
 
     /// Tells each receiver to read its inbox. If a wake-up is lost, a [sweep](super::sweep) finds the messages.
-    fn on_sent(&self, in_rows: &InRows, sent_bytes: OrdMap<Address, usize>) {
+    fn on_sent(&self, row_storage: &RowStorage, sent_bytes: OrdMap<Address, usize>) {
         let receivers = self.state.lock().book().receivers;
         for (to, bytes) in sent_bytes {
             let key = to.state_key();
             if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == to.actor) {
                 wake(self.tables.node(), *receiver, to, [Channel::new(&self.key, &key)]);
             }
-            in_rows.backlogs.on_sent(&self.tables, key, bytes);
+            row_storage.backlogs.on_sent(&self.tables, key, bytes);
         }
     }
 }

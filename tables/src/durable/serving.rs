@@ -12,8 +12,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::idempotency::{self, Call};
 use super::in_memory::Receipt;
 use super::ledger::Answer;
+use super::sending::method_name;
 use super::stored::{MESSAGES, Origin};
-use super::turn::{decline_if, end_turn, instance_of, method_name};
+use super::turn::{decline_if, end_turn, instance_of};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
 
@@ -32,7 +33,7 @@ pub async fn serve<A: Durable>(
         return Ok(());
     };
     let instance = instance_of(cx);
-    let has_rows = instance.in_rows().is_some();
+    let has_rows = instance.row_storage().is_some();
 
     let response = match request {
         Request::Call { request_id, message } => {
@@ -54,7 +55,7 @@ pub async fn serve<A: Durable>(
         Request::Remind { due, call } => match call {
             ReminderCall::None => instance.end_reminder(&due),
             ReminderCall::Plain(message) => {
-                apply_reminder(actor, cx, &due, &message, &|_| Receipt::Reply)
+                apply_reminder(actor, cx, &due, &message, &|_| Receipt::Call)
             }
             ReminderCall::Idempotent { request_id, message } => {
                 let call = Call { request_id, message, due: Some(due), reply };
@@ -107,7 +108,7 @@ async fn on_call<A: Durable>(
     call: Call,
 ) -> starlings_runtime::Result<()> {
     let instance = instance_of(cx);
-    if instance.in_rows().is_some() {
+    if instance.row_storage().is_some() {
         return idempotency::on_call(&instance, actor, cx, call).await;
     }
 
@@ -124,7 +125,7 @@ async fn deliver<A: Durable>(
     stamp: u64,
     messages: &[Message],
 ) -> Response {
-    let outcome = if instance_of(cx).in_rows().is_some() {
+    let outcome = if instance_of(cx).row_storage().is_some() {
         Box::pin(marks::deliver(actor, cx, first, stamp, messages)).await
     } else {
         embedded::deliver(actor, cx, (first.line, stamp), first.number, messages)
@@ -155,7 +156,12 @@ async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime:
 pub(super) fn apply_call<A: Durable>(actor: &mut A, cx: &mut Cx<A>, call: &Call) -> Response {
     let digest = digest(&call.message);
     let receipt_for = |reply| {
-        Receipt::Answer(Answer { request_id: call.request_id.clone(), digest, reply, at: 0 })
+        Receipt::IdempotentCall(Answer {
+            request_id: call.request_id.clone(),
+            digest,
+            reply,
+            at: 0,
+        })
     };
 
     if let Some(due) = &call.due {
@@ -196,7 +202,7 @@ fn apply_local_reminder<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) ->
         let mut local = None;
         let outcome = run_turn(actor, cx, *message, &mut local, &mut |reply, is_err| {
             on_reply(&reply, is_err);
-            Receipt::Reply
+            Receipt::Call
         });
         local_calls::replace(cx.node(), due.ticket, local);
         outcome
@@ -283,7 +289,7 @@ fn run_turn<A: Durable>(
     let may_change = true;
     match end_turn(turn, actor, cx, may_change, receipt) {
         Ok(()) => Ok(reply),
-        Err(CallError::Overloaded) if instance_of(cx).in_rows().is_some() => {
+        Err(CallError::Overloaded) if instance_of(cx).row_storage().is_some() => {
             Err(Response::BacklogFull)
         }
         Err(CallError::Overloaded) => Err(Response::Full),

@@ -141,8 +141,8 @@ impl Instance {
     /// Does for a singleton what a host does for its kind.
     pub(super) async fn drive_singleton(self: Arc<Self>) {
         let expiry = async {
-            if let Some(in_rows) = self.in_rows() {
-                in_rows.clock.drive(&self.tables).await;
+            if let Some(row_storage) = self.row_storage() {
+                row_storage.clock.drive(&self.tables).await;
             }
         };
         tokio::select! {
@@ -154,7 +154,7 @@ impl Instance {
 
     async fn sweep_singleton(self: &Arc<Self>) {
         loop {
-            if self.in_rows().is_some() {
+            if self.row_storage().is_some() {
                 let mut scan = Scan(Some(inbox_of(&self.key)));
                 while let Some(due) = scan.next_due(&self.tables).await {
                     self.on_woken(due.iter().map(|delivery| Channel::of(&delivery.key)).collect());

@@ -1,21 +1,26 @@
 //! The turns of a durable actor. A turn is one run of a handler, which is committed or rolled back as a whole.
 //!
+//! 1. Stage: while the handler runs, its sends and changes of jobs collect in [`Staged`], and its other effects are held back.
+//! 2. Encode: [`end_turn`] encodes the actor's state.
+//! 3. Commit or roll back: all of it goes to the writer, or the actor returns to the state of its latest commit.
+//! 4. Release effects: replies, tasks and events proceed once the commit is stored.
+//!
+//! The *receipt* says which message was handled. It is stored for a durable send or an idempotent call, so that a duplicate
+//! has no effect. The *book* is the instance's data in memory, which includes the committed state and what is staged.
+//!
 //! Nobody receives the `Err` of a cast, so a commit would consume a durable send whose sender has already been debited.
 //! It rolls the handler back instead, and the message stays stored; a receiver that declines a message must
 //! return `Ok` and send an answer. `cx.send` and `cx.enqueue` return no error, because `self.balance -= n; send()?` in
 //! a call would commit the debit alone. If they fail, they roll the handler back too.
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use starlings_runtime::service::{Gate as _, HoldingEffects, Problem};
-use starlings_runtime::service::{encode_with, holds_effects, refuse_commit};
-use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, Target, report_error};
+use starlings_runtime::service::{holds_effects, refuse_commit};
+use starlings_runtime::{CallError, Cx, ExitReason, report_error};
 
 use super::Durable;
 use super::in_memory::{CHANGES_BYTES_MAX, Receipt, Staged};
-use super::ledger::Address;
-use super::wire::Message;
 use crate::error::TableError;
 use crate::state::commit::{Casts, Change};
 use crate::state::instance::{Instance, State};
@@ -28,12 +33,22 @@ pub(super) struct Update {
     /// The state, if it has changed.
     pub(super) encoded: Option<Encoded>,
     /// Whether the handler has called `clear_state`.
-    pub(super) clears: bool,
+    pub(super) clears_state: bool,
     /// Whether the handler has sent a message or changed a job.
     has_output: bool,
     /// The changes of jobs and reminders.
     changes: Vec<Change>,
     pub(super) changes_bytes: usize,
+}
+
+/// How a turn has ended.
+enum Outcome {
+    /// The writer has the turn's changes, if there are any.
+    Committed,
+    /// A strict actor has replied with an `Err`. The turn is rolled back, but its receipt is committed.
+    Declined,
+    /// The handler or the commit has failed. The turn is rolled back.
+    Failed(CallError),
 }
 
 /// Makes the running turn roll back, although its reply is sent and remembered.
@@ -56,10 +71,10 @@ pub fn end_turn<A: Durable>(
     let instance = instance_of(cx);
     let mut staged = std::mem::take(&mut instance.state.lock().book().staged);
     staged.has_effects = !effects.actions.is_empty();
-    let Staged { clears, is_declined, .. } = staged;
-    let has_caller = !matches!(receipt, Ok(Receipt::None));
+    let Staged { clears_state, is_declined, .. } = staged;
+    let has_caller = !matches!(receipt, Ok(Receipt::Cast));
 
-    let outcome = match receipt {
+    let result = match receipt {
         Err(error) => Err(error),
         // The `Err` is the reply, so a retry with the same request ID must get it too.
         Ok(receipt) if is_declined => instance.commit_turn(None, Staged::default(), receipt),
@@ -68,28 +83,41 @@ pub fn end_turn<A: Durable>(
             None => commit_actor(&instance, actor, may_change, staged, receipt),
         },
     };
+    let outcome = match result {
+        Ok(()) if is_declined => Outcome::Declined,
+        Ok(()) => Outcome::Committed,
+        Err(error) => Outcome::Failed(error),
+    };
 
-    let is_rolled_back = is_declined || outcome.is_err();
-    if clears || is_rolled_back {
-        restore_committed_state(&instance, actor, cx);
-    }
-    if let Err(error) = &outcome {
-        instance.report_rollback(A::NAME, error, has_caller);
-    }
-
-    if is_rolled_back {
-        cx.undo_effects(effects);
-    } else if !effects.actions.is_empty() {
-        // Like replies, tasks and published events wait in the output gate until the commit is stored.
-        instance.hold(Box::new(move |stored| {
-            if stored.is_ok() {
-                for action in effects.actions {
-                    action();
-                }
+    match outcome {
+        Outcome::Committed => {
+            if clears_state {
+                restore_committed_state(&instance, actor, cx);
             }
-        }));
+            if !effects.actions.is_empty() {
+                // Tasks and published events wait in the output gate until the commit is stored, as replies do.
+                instance.hold(Box::new(move |stored| {
+                    if stored.is_ok() {
+                        for action in effects.actions {
+                            action();
+                        }
+                    }
+                }));
+            }
+            Ok(())
+        }
+        Outcome::Declined => {
+            restore_committed_state(&instance, actor, cx);
+            cx.undo_effects(effects);
+            Ok(())
+        }
+        Outcome::Failed(error) => {
+            restore_committed_state(&instance, actor, cx);
+            instance.report_rollback(A::NAME, &error, has_caller);
+            cx.undo_effects(effects);
+            Err(error)
+        }
     }
-    outcome
 }
 
 /// Encodes the actor, and commits it with what its handler has staged.
@@ -105,7 +133,7 @@ fn commit_actor<A: Durable>(
     let had_unknown_fields = unknown_fields.is_some();
 
     let mut encoded = None;
-    if staged.clears {
+    if staged.clears_state {
         unknown_fields = None;
     } else if may_change {
         encoded = Some(instance.encode_fields(actor, &mut unknown_fields).map_err(call_error)?);
@@ -118,7 +146,7 @@ fn commit_actor<A: Durable>(
     Ok(())
 }
 
-/// Replaces the actor by the state of its latest commit. After `clear_state`, that is its first state.
+/// Replaces the actor by the state of its latest commit. After `clear_state`, that is its initial state.
 fn restore_committed_state<A: Durable>(instance: &Instance, actor: &mut A, cx: &Cx<A>) {
     let (bytes, form) = instance.state.lock().book().current().clone();
     match cx.node().read_kept(&bytes, form) {
@@ -142,13 +170,13 @@ impl State {
     /// Adds a turn to the writer's open commit.
     pub(super) fn add_turn(&mut self, update: Update) {
         let book = self.book();
-        if update.clears {
+        if update.clears_state {
             book.state = None;
         } else if let Some(encoded) = update.encoded {
             book.state = Some(encoded);
         } else if book.state.is_none() && update.has_output {
-            // Messages and jobs may depend on the first state, which `init` need not return again.
-            book.state = Some(book.first.clone());
+            // Messages and jobs may depend on the initial state, which `init` need not return again.
+            book.state = Some(book.initial_state.clone());
         }
 
         self.add_changes(update.changes, update.changes_bytes);
@@ -173,39 +201,45 @@ impl Instance {
         staged: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
-        let Staged { sends, mut changes, changes_bytes, clears, ending, has_effects, .. } = staged;
+        let Staged {
+            sends,
+            mut changes,
+            changes_bytes,
+            clears_state,
+            reminder_change,
+            has_effects,
+            ..
+        } = staged;
 
         let mut state = self.state.lock();
         let book = state.book();
         if encoded.as_ref() == Some(book.current()) {
             encoded = None;
         }
-        let changes_state = encoded.is_some() || (clears && book.state.is_some());
+        let changes_state = encoded.is_some() || (clears_state && book.state.is_some());
         drop(state);
 
         let has_output = !sends.is_empty() || !changes.is_empty();
-        let has_receipt = !matches!(receipt, Receipt::None | Receipt::Reply);
-        let must_end_reminder = has_effects && ending.is_some();
-        if !changes_state && !has_output && !has_receipt && !must_end_reminder {
+        let must_end_reminder = has_effects && reminder_change.is_some();
+        if !changes_state && !has_output && !receipt.must_be_stored() && !must_end_reminder {
             return Ok(());
         }
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
 
-        let is_call = matches!(receipt, Receipt::Reply | Receipt::Answer(_));
-        let is_reminder = ending.is_some();
-        changes.extend(ending);
-        let update = Update { encoded, clears, has_output, changes, changes_bytes };
-        let Some(in_rows) = self.in_rows() else {
+        let is_reminder = reminder_change.is_some();
+        changes.extend(reminder_change);
+        let update = Update { encoded, clears_state, has_output, changes, changes_bytes };
+        let Some(row_storage) = self.row_storage() else {
             return self.commit_embedded(update, sends, receipt);
         };
 
         // Only calls from outside are refused. If stored messages waited for room, two full inboxes could block each other.
-        if is_call && !is_reminder {
-            self.check_backlogs(&in_rows, &sends)?;
+        if receipt.is_call() && !is_reminder {
+            self.check_backlogs(&row_storage, &sends)?;
         }
-        self.commit_rows(&in_rows, update, sends, receipt)
+        self.commit_rows(&row_storage, update, sends, receipt)
     }
 
     fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
@@ -257,54 +291,4 @@ pub fn add_change<A: Durable>(
     let staged = &mut state.book().staged;
     staged.changes.push(Change::without_caller(Box::new(change)));
     staged.changes_bytes += bytes;
-}
-
-/// The receiver of a durable send. It borrows the context, so that it cannot outlive the handler.
-#[expect(missing_debug_implementations, reason = "only generated code holds it")]
-pub struct Sending<'a, B> {
-    instance: Arc<Instance>,
-    to: Result<Address, RefError>,
-    receiver: PhantomData<&'a B>,
-}
-
-impl<'a, B: Durable> Sending<'a, B> {
-    pub(super) fn new<A: Durable>(cx: &'a Cx<A>, to: &Ref<B>) -> Self {
-        let target: &Target = (**to).as_ref();
-        let to = target.address::<B>().map(|(namespace, key)| Address {
-            actor: B::NAME.to_owned(),
-            namespace,
-            key,
-        });
-        Self { instance: in_handler(cx), to, receiver: PhantomData }
-    }
-
-    /// Adds a message to the turn.
-    pub fn push(&self, message: &B::Message) {
-        let to = match &self.to {
-            Ok(to) => to.clone(),
-            Err(error) => return refuse_commit(error),
-        };
-
-        match encode_message::<B>(self.instance.tables.node(), message) {
-            Ok(message) => self.instance.state.lock().book().staged.sends.push((to, message)),
-            Err(why) => refuse_commit(&why),
-        }
-    }
-}
-
-pub(super) fn method_name<A: Durable>(message: &A::Message) -> &'static str {
-    A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default()
-}
-
-/// Encodes a message, and checks that it can be decoded.
-pub(super) fn encode_message<A: Durable>(
-    node: &Node,
-    message: &A::Message,
-) -> Result<Message, String> {
-    let method = method_name::<A>(message);
-    let cannot_store = |why: String| format!("the arguments of `{method}` cannot be stored: {why}");
-
-    let arguments = encode_with(|out| A::encode_stored(message, out)).map_err(cannot_store)?;
-    node.decode_with(|| A::decode_stored(method, &arguments)).map_err(cannot_store)?;
-    Ok(Message { method: method.to_owned(), arguments: arguments.into() })
 }

@@ -227,6 +227,6 @@ impl<K: TableKey> Table<K, i64> {
             Ok(Some(sum))
         });
         let finished = addition.await?;
-        Ok(finished.value.unwrap_or_else(|| finished.number.cast_signed()))
+        Ok(finished.value.unwrap_or_else(|| finished.version.cast_signed()))
     }
 }

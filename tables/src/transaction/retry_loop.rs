@@ -15,225 +15,36 @@ use crate::service::{Tables, Written};
 use crate::table::fetch::{Source, Wanted};
 use crate::transaction::read_set::ReadSet;
 
-/// The maximum number of runs of one transaction. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
+/// The maximum number of attempts. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
 /// does not advance while the closure runs.
 const RUNS_MAX: u32 = 4096;
 
-/// The maximum number of fetches of one run, on a node without a replica (a guest).
+/// The maximum number of fetches of one attempt, on a node without a replica (a guest).
 const FETCHES_MAX: usize = 10_000;
 
-/// How a transaction competes with others.
-#[derive(Debug, Default)]
-pub(crate) struct Strategy {
-    /// A row whose wait queue the transaction joins before its first run.
-    pub(crate) queue_at: Option<Contested>,
-    /// How often it may run, if less than usual.
-    pub(crate) runs_max: Option<u32>,
-}
-
-/// A transaction that has succeeded.
-pub(crate) struct Finished<T> {
-    pub(crate) value: T,
-    /// The version of the commit, or 0 if the transaction wrote nothing.
-    pub(crate) number: u64,
-    /// The fencing token and holder, if the transaction took ownership of rows, as a lock does.
-    pub(crate) held: Option<(Token, Holder)>,
-}
-
-/// What follows from one run of the closure.
-enum Run {
-    /// The closure has read rows that this node must fetch first.
-    Missed(Wanted),
-    /// On a node without a replica, the leader has dropped the snapshot, or too many rows were fetched. Fetch again and retry.
-    Expired,
-    /// Other transactions on this node are queued for a row that this run uses.
-    Busy(Contested),
-    /// The run could commit, but would force a transaction with priority to retry, so it waits.
-    MustYield(Priority),
-    Writes(Submission, SnapshotReads),
-    /// It has written nothing. The result stands if what it has read is not stale.
-    Reads(Result<(), TableError>, SnapshotReads),
-}
-
-enum Submission {
-    /// The writes have yet to be sent to the leader.
-    Unsent { bytes: Bytes, content: Content, kind: WriteKind },
-    /// A standalone node has applied or refused them already.
-    Done(Written),
-}
-
-/// What a run has read, and from which snapshot.
-struct SnapshotReads {
-    reads: ReadSet,
-    group: Group,
-    index: u64,
-}
-
-/// The runs of one transaction's closure. Only the closure's caller is generic, so that this code is compiled once.
-struct Runs<'a> {
-    contention: Contention<'a>,
-    /// What the next run reads. It is `None` only within [`Runs::advance`].
-    source: Option<Source>,
-    wanted: Wanted,
-    /// Whether `wanted` had rows before the current run and its fetches.
-    has_earlier_reads: bool,
-    /// Whether reads now include all that was acknowledged before the call.
-    is_fresh: bool,
-    runs_left: u32,
-    fetches: usize,
-}
-
-impl<'a> Runs<'a> {
-    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
-        let mut contention = Contention::new(tables);
-        if let Some(subject) = strategy.queue_at {
-            contention.wait_in_queue(subject).await?;
-        }
-
-        let wanted = Wanted::default();
-        let runs_left = strategy.runs_max.unwrap_or(RUNS_MAX);
-        let source = Some(tables.source(&wanted).await?);
-        Ok(Self {
-            contention,
-            source,
-            wanted,
-            has_earlier_reads: false,
-            is_fresh: false,
-            runs_left,
-            fetches: 0,
-        })
-    }
-
-    fn run(
-        &mut self,
-        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
-    ) -> Result<Run, TableError> {
-        let Some(source) = &self.source else { return Ok(Run::Expired) };
-        let mut tx = Tx::new(self.contention.tables, source);
-        let outcome = body(&mut tx);
-
-        if tx.missed.is_empty() {
-            tx.conclude(outcome, &mut self.contention)
-        } else {
-            Ok(Run::Missed(tx.missed))
-        }
-    }
-
-    /// Acts on the outcome of a run. Returns `None` if the closure must run again.
-    async fn advance(&mut self, run: Run) -> Result<Option<Finished<()>>, TableError> {
-        let tables = self.contention.tables;
-        if !matches!(run, Run::Missed(_)) {
-            // A snapshot must not be kept while the transaction waits.
-            self.source = None;
-        }
-
-        let mut refused = None;
-        match run {
-            Run::Missed(missed) => {
-                let source = self.source.take();
-                // Boxed, to keep the future of every transaction small.
-                self.source = Box::pin(self.fetch(source, missed)).await?;
-                if self.source.is_some() {
-                    return Ok(None);
-                }
-                self.contention.on_conflict()?;
-            }
-            Run::Expired => self.contention.on_conflict()?,
-            Run::Busy(subject) => self.contention.wait_in_queue(subject).await?,
-            Run::MustYield(priority) => {
-                self.contention.has_yielded = true;
-                Box::pin(priority.wait_until_over()).await;
-            }
-            Run::Writes(submission, basis) => {
-                let written = match submission {
-                    Submission::Done(written) => written,
-                    Submission::Unsent { bytes, content, kind } => {
-                        tables.write(basis.group, bytes, content, kind).await?
-                    }
-                };
-                if let Written::Committed(number, holder) = written {
-                    self.contention.leave_queue();
-                    let token = Token { epoch: basis.group.began, version: number };
-                    let held = holder.map(|holder| (token, holder));
-                    return Ok(Some(Finished { value: (), number, held }));
-                }
-
-                self.contention.on_conflict()?;
-                refused = Some(basis);
-            }
-            Run::Reads(outcome, basis) => {
-                if self.is_fresh
-                    || basis.reads.is_empty()
-                    || tables.is_current(&basis, &self.wanted).await?
-                {
-                    self.contention.leave_queue();
-                    outcome?;
-                    return Ok(Some(Finished { value: (), number: 0, held: None }));
-                }
-                self.is_fresh = true;
-            }
-        }
-
-        Box::pin(self.start_again(refused)).await?;
-        Ok(None)
-    }
-
-    /// Prepares the next run. `refused` has the reads of a commit that has conflicted.
-    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<(), TableError> {
-        self.runs_left = self.runs_left.saturating_sub(1);
-        if self.runs_left == 0 {
-            return Err(TableError::Contended);
-        }
-
-        let tables = self.contention.tables;
-        let mut source = tables.source(&self.wanted).await?;
-        if let Some(subject) = refused.and_then(|basis| basis.first_stale(&source.view))
-            && let Some(subject) = self.contention.note_stale_read(subject)
-        {
-            drop(source);
-            self.contention.wait_in_queue(subject).await?;
-            source = tables.source(&self.wanted).await?;
-        }
-
-        self.source = Some(source);
-        self.has_earlier_reads = !self.wanted.is_empty();
-        self.fetches = 0;
-        Ok(())
-    }
-
-    /// Fetches the rows that a run has missed. Returns `None` if its snapshot has expired.
-    async fn fetch(
-        &mut self,
-        source: Option<Source>,
-        missed: Wanted,
-    ) -> Result<Option<Source>, TableError> {
-        self.fetches += 1;
-        if self.fetches >= FETCHES_MAX {
-            return Err(TableError::TooLarge {
-                what: counted::FETCHES,
-                size: FETCHES_MAX + 1,
-                size_max: FETCHES_MAX,
-            });
-        }
-
-        self.wanted.extend(missed.clone());
-        let fetched = match source.filter(Source::is_fetched) {
-            Some(source) => self.contention.tables.fetch_more(source, &missed).await,
-            None => self.contention.tables.source(&self.wanted).await.map(Some),
-        };
-
-        match fetched {
-            // The excerpt also has rows that only earlier runs have read.
-            Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
-                self.wanted = Wanted::default();
-                Ok(None)
-            }
-            fetched => fetched,
-        }
-    }
-}
-
 impl Tables {
+    /// Calls `body` until an attempt succeeds, or fails with an error that is not retried.
+    pub(crate) async fn run<T>(
+        &self,
+        strategy: Strategy,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Finished<T>, TableError> {
+        let mut state = RetryState::begin(self, strategy).await?;
+        loop {
+            let mut value = None;
+            let outcome = state.attempt(&mut |tx| {
+                value = Some(body(tx)?);
+                Ok(())
+            })?;
+
+            if let Step::Done { version, held } = state.advance(outcome).await?
+                && let Some(value) = value
+            {
+                return Ok(Finished { value, version, held });
+            }
+        }
+    }
+
     /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
     /// read is still current, or none is.
     ///
@@ -297,28 +108,12 @@ impl Tables {
         outcome.await?
     }
 
-    pub(crate) async fn run<T>(
+    /// Whether an attempt would read the same from rows that include all acknowledged writes.
+    async fn is_current(
         &self,
-        strategy: Strategy,
-        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<Finished<T>, TableError> {
-        let mut runs = Runs::begin(self, strategy).await?;
-        loop {
-            let mut value = None;
-            let ran = runs.run(&mut |tx| {
-                value = Some(body(tx)?);
-                Ok(())
-            });
-            if let Some(Finished { number, held, .. }) = runs.advance(ran?).await?
-                && let Some(value) = value
-            {
-                return Ok(Finished { value, number, held });
-            }
-        }
-    }
-
-    /// Whether a run would read the same from rows that include all acknowledged writes.
-    async fn is_current(&self, basis: &SnapshotReads, wanted: &Wanted) -> Result<bool, TableError> {
+        basis: &SnapshotReads,
+        rows_to_fetch: &Wanted,
+    ) -> Result<bool, TableError> {
         self.catch_up().await?;
         let Source { view, coverage } = self.source(&Wanted::default()).await?;
         if view.group != basis.group {
@@ -330,34 +125,291 @@ impl Tables {
 
         // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
         // counts as stale.
-        let is_comparable = coverage.is_none() && wanted.is_empty();
+        let is_comparable = coverage.is_none() && rows_to_fetch.is_empty();
         Ok(is_comparable && basis.first_stale(&view).is_none())
     }
 }
 
+/// How a transaction competes with others.
+#[derive(Debug, Default)]
+pub(crate) struct Strategy {
+    /// A row whose wait queue the transaction joins before its first attempt.
+    pub(crate) queue_at: Option<Contested>,
+    /// How often it may run, if less than usual.
+    pub(crate) runs_max: Option<u32>,
+}
+
+/// A transaction that has succeeded.
+pub(crate) struct Finished<T> {
+    pub(crate) value: T,
+    /// The version of the commit, or 0 if the transaction wrote nothing.
+    pub(crate) version: u64,
+    /// The fencing token and holder, if the transaction took ownership of rows, as a lock does.
+    pub(crate) held: Option<(Token, Holder)>,
+}
+
+/// What follows from one call of the closure.
+enum AttemptOutcome {
+    /// The closure has read rows that this node must fetch first.
+    Missed(Wanted),
+    /// There was no snapshot, so the closure was not called. This is only a fallback: `begin` and `advance` set one.
+    Expired,
+    /// Other transactions on this node are queued for a row that this attempt uses.
+    Busy(Contested),
+    /// The attempt could commit, but would force a transaction with priority to retry, so it waits.
+    MustYield(Priority),
+    /// The closure has succeeded and has writes to commit.
+    Writes(Submission, SnapshotReads),
+    /// The closure has failed or written nothing. The result stands if what it has read is not stale.
+    Reads(Result<(), TableError>, SnapshotReads),
+}
+
+/// What the loop does after an attempt.
+enum Step {
+    /// The closure must be called again.
+    Retry,
+    /// The transaction has succeeded. The fields are those of [`Finished`].
+    Done { version: u64, held: Option<(Token, Holder)> },
+}
+
+/// How far the writes of an attempt have got.
+enum Submission {
+    /// The writes have yet to be sent to the leader.
+    Unsent { bytes: Bytes, content: Content, kind: WriteKind },
+    /// A standalone node has applied or refused them already.
+    Done(Written),
+}
+
+/// What an attempt has read, and from which snapshot.
+struct SnapshotReads {
+    reads: ReadSet,
+    group: Group,
+    index: u64,
+}
+
+/// What a transaction keeps between attempts. It is not generic over the closure, so that this code is compiled once.
+struct RetryState<'a> {
+    contention: Contention<'a>,
+    /// What the next attempt reads. It is `None` only within [`RetryState::advance`].
+    source: Option<Source>,
+    /// The rows that attempts have missed so far, on a node without a replica.
+    rows_to_fetch: Wanted,
+    /// Whether `rows_to_fetch` had rows before the current attempt and its fetches.
+    has_earlier_reads: bool,
+    /// Whether reads now include all that was acknowledged before the call.
+    is_fresh: bool,
+    runs_left: u32,
+    fetches: usize,
+}
+
+impl<'a> RetryState<'a> {
+    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
+        let mut contention = Contention::new(tables);
+        if let Some(contested_row) = strategy.queue_at {
+            contention.wait_in_queue(contested_row).await?;
+        }
+
+        let rows_to_fetch = Wanted::default();
+        let runs_left = strategy.runs_max.unwrap_or(RUNS_MAX);
+        let source = Some(tables.source(&rows_to_fetch).await?);
+        Ok(Self {
+            contention,
+            source,
+            rows_to_fetch,
+            has_earlier_reads: false,
+            is_fresh: false,
+            runs_left,
+            fetches: 0,
+        })
+    }
+
+    /// Calls the closure once, on the current snapshot.
+    fn attempt(
+        &mut self,
+        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
+    ) -> Result<AttemptOutcome, TableError> {
+        let Some(source) = &self.source else { return Ok(AttemptOutcome::Expired) };
+        let mut tx = Tx::new(self.contention.tables, source);
+        let outcome = body(&mut tx);
+
+        if tx.missed.is_empty() {
+            tx.conclude(outcome, &mut self.contention)
+        } else {
+            Ok(AttemptOutcome::Missed(tx.missed))
+        }
+    }
+
+    /// Acts on the outcome of an attempt: finishes the transaction, or prepares the next attempt.
+    async fn advance(&mut self, outcome: AttemptOutcome) -> Result<Step, TableError> {
+        if !matches!(outcome, AttemptOutcome::Missed(_)) {
+            // A snapshot must not be kept while the transaction waits.
+            self.source = None;
+        }
+
+        let mut refused = None;
+        match outcome {
+            AttemptOutcome::Missed(missed) => {
+                let source = self.source.take();
+                // Boxed, to keep the future of every transaction small.
+                self.source = Box::pin(self.fetch(source, missed)).await?;
+                if self.source.is_some() {
+                    return Ok(Step::Retry);
+                }
+                self.contention.on_conflict()?;
+            }
+            AttemptOutcome::Expired => self.contention.on_conflict()?,
+            AttemptOutcome::Busy(contested_row) => {
+                self.contention.wait_in_queue(contested_row).await?;
+            }
+            AttemptOutcome::MustYield(priority) => {
+                self.contention.has_yielded = true;
+                Box::pin(priority.wait_until_over()).await;
+            }
+            AttemptOutcome::Writes(submission, basis) => {
+                let step = self.commit_writes(submission, basis.group).await?;
+                if matches!(step, Step::Done { .. }) {
+                    return Ok(step);
+                }
+                refused = Some(basis);
+            }
+            AttemptOutcome::Reads(result, basis) => {
+                if self.validate_reads(&basis).await? {
+                    result?;
+                    return Ok(Step::Done { version: 0, held: None });
+                }
+            }
+        }
+
+        Box::pin(self.start_again(refused)).await?;
+        Ok(Step::Retry)
+    }
+
+    /// Sends the writes to the leader if they are unsent. Returns `Retry` after a conflict.
+    async fn commit_writes(
+        &mut self,
+        submission: Submission,
+        group: Group,
+    ) -> Result<Step, TableError> {
+        let written = match submission {
+            Submission::Done(written) => written,
+            Submission::Unsent { bytes, content, kind } => {
+                self.contention.tables.write(group, bytes, content, kind).await?
+            }
+        };
+        let Written::Committed(version, holder) = written else {
+            self.contention.on_conflict()?;
+            return Ok(Step::Retry);
+        };
+
+        self.contention.leave_queue();
+        let token = Token { epoch: group.began, version };
+        Ok(Step::Done { version, held: holder.map(|holder| (token, holder)) })
+    }
+
+    /// Returns whether the reads of an attempt without writes are current, and leaves the wait queue if so.
+    async fn validate_reads(&mut self, basis: &SnapshotReads) -> Result<bool, TableError> {
+        let tables = self.contention.tables;
+        if self.is_fresh
+            || basis.reads.is_empty()
+            || tables.is_current(basis, &self.rows_to_fetch).await?
+        {
+            self.contention.leave_queue();
+            return Ok(true);
+        }
+
+        // `is_current` has caught up, so the next attempt needs no such check.
+        self.is_fresh = true;
+        Ok(false)
+    }
+
+    /// Prepares the next attempt. `refused` has the reads of a commit that has conflicted.
+    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<(), TableError> {
+        self.runs_left = self.runs_left.saturating_sub(1);
+        if self.runs_left == 0 {
+            return Err(TableError::Contended);
+        }
+
+        let tables = self.contention.tables;
+        let mut source = tables.source(&self.rows_to_fetch).await?;
+        if let Some(contested_row) = refused.and_then(|basis| basis.first_stale(&source.view))
+            && let Some(contested_row) = self.contention.note_stale_read(contested_row)
+        {
+            drop(source);
+            self.contention.wait_in_queue(contested_row).await?;
+            source = tables.source(&self.rows_to_fetch).await?;
+        }
+
+        self.source = Some(source);
+        self.has_earlier_reads = !self.rows_to_fetch.is_empty();
+        self.fetches = 0;
+        Ok(())
+    }
+
+    /// Fetches the rows that an attempt has missed. Returns `None` if its snapshot has expired.
+    async fn fetch(
+        &mut self,
+        source: Option<Source>,
+        missed: Wanted,
+    ) -> Result<Option<Source>, TableError> {
+        self.fetches += 1;
+        if self.fetches >= FETCHES_MAX {
+            return Err(TableError::TooLarge {
+                what: counted::FETCHES,
+                size: FETCHES_MAX + 1,
+                size_max: FETCHES_MAX,
+            });
+        }
+
+        self.rows_to_fetch.extend(missed.clone());
+        let fetched = match source.filter(Source::is_fetched) {
+            Some(source) => self.contention.tables.fetch_more(source, &missed).await,
+            None => self.contention.tables.source(&self.rows_to_fetch).await.map(Some),
+        };
+
+        match fetched {
+            // The excerpt also has rows that only earlier attempts have read.
+            Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
+                self.rows_to_fetch = Wanted::default();
+                Ok(None)
+            }
+            fetched => fetched,
+        }
+    }
+}
+
 impl Tx<'_> {
+    /// Classifies an attempt by the closure's result, and submits its writes unless another transaction goes first.
+    ///
+    /// An error other than `TooLarge` may be due to stale rows, so it is validated like the result of a read.
     fn conclude(
         self,
         outcome: Result<(), TableError>,
         contention: &mut Contention<'_>,
-    ) -> Result<Run, TableError> {
+    ) -> Result<AttemptOutcome, TableError> {
         let View { group, index, .. } = *self.view;
         match outcome {
             Ok(()) if self.has_writes() => {
-                if let Some(subject) = contention.queue_to_join(&self) {
-                    return Ok(Run::Busy(subject));
+                if let Some(contested_row) = contention.queue_to_join(&self) {
+                    return Ok(AttemptOutcome::Busy(contested_row));
                 }
                 if let Some(priority) = contention.priority_to_respect(&self) {
-                    return Ok(Run::MustYield(priority));
+                    return Ok(AttemptOutcome::MustYield(priority));
                 }
                 let submission = self.submit(contention.has_conflicted())?;
-                Ok(Run::Writes(submission, SnapshotReads { reads: self.reads, group, index }))
+                Ok(AttemptOutcome::Writes(
+                    submission,
+                    SnapshotReads { reads: self.reads, group, index },
+                ))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
-            outcome => Ok(Run::Reads(outcome, SnapshotReads { reads: self.reads, group, index })),
+            outcome => Ok(AttemptOutcome::Reads(
+                outcome,
+                SnapshotReads { reads: self.reads, group, index },
+            )),
         }
     }
 
+    /// Applies the writes at once if a standalone node can. Otherwise encodes them as a request to the leader.
     fn submit(&self, is_retry: bool) -> Result<Submission, TableError> {
         let content = self.content();
         if self.tables.is_standalone() && content == Content::Change {
@@ -371,6 +423,7 @@ impl Tx<'_> {
             }
         }
 
+        // Encoding cannot fail: a `Vec` grows as needed, and all sequences in a `Change` have a known length.
         let mut bytes =
             postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
         bytes.extend(self.command.iter().flatten());

@@ -31,7 +31,7 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
         ) -> #rt::Result<()> {
             let __starlings_turn = #rt::service::HoldingEffects::begin();
             __starlings_run(self, #cx).unwrap_or_else(|__starlings_error| #rt::service::refuse_commit(&__starlings_error));
-            let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::None);
+            let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::Cast);
             let _ = #durable::generated::end_turn(__starlings_turn, self, #cx, true, __starlings_receipt);
             ::core::result::Result::Ok(())
         }
@@ -57,7 +57,7 @@ pub(super) fn earlier_calls(actor: &Actor) -> TokenStream {
 pub(super) fn turn(actor: &Actor, function: &Function, has_caller: bool) -> TokenStream {
     let (rt, durable, cx) = (&actor.options.runtime, actor.options.durable(), context());
     let run = if has_caller { invoke(function) } else { without_caller(actor, function) };
-    let receipt = if has_caller { quote!(Reply) } else { quote!(None) };
+    let receipt = if has_caller { quote!(Call) } else { quote!(Cast) };
     let may_change = function.may_change;
     let decline = (has_caller && actor.options.is_strict).then(|| quote!({
         #[allow(unused_imports, reason = "a `Result` has an inherent method")]

@@ -75,14 +75,15 @@ impl Ledger {
         let sent: usize = sends.iter().map(|(_, message)| message.bytes()).sum();
         let receivers: OrdSet<_> = sends.iter().map(|(to, _)| to).collect();
         let lines: usize = receivers.into_iter().map(Address::line_bytes).sum();
-        let answer = if let Receipt::Answer(it) = &receipt { it.bytes() } else { ENTRY_BYTES };
+        let answer =
+            if let Receipt::IdempotentCall(it) = &receipt { it.bytes() } else { ENTRY_BYTES };
         let added = sent + lines + answer;
         let check = |held: Sizes| {
             match receipt {
                 _ if sent == 0 => {}
-                Receipt::None | Receipt::Row(_) => {}
+                Receipt::Cast | Receipt::Row(_) => {}
                 Receipt::Mark(..) => check_room(sent, held.outbox, 2 * OUTBOX_BYTES_MAX)?,
-                Receipt::Reply | Receipt::Answer(_) => {
+                Receipt::Call | Receipt::IdempotentCall(_) => {
                     check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?;
                 }
             }
@@ -92,9 +93,11 @@ impl Ledger {
         self.sizes = Sizes { outbox: self.sizes.outbox + sent, all: self.sizes.all + added };
 
         match receipt {
-            Receipt::None | Receipt::Reply | Receipt::Row(_) => {}
+            Receipt::Cast | Receipt::Call | Receipt::Row(_) => {}
             Receipt::Mark(line, number) => _ = self.marks.insert(line, number),
-            Receipt::Answer(answer) => self.answers.push_back(Answer { at: self.clock, ..answer }),
+            Receipt::IdempotentCall(answer) => {
+                self.answers.push_back(Answer { at: self.clock, ..answer })
+            }
         }
         let mut opened = Vec::new();
         for (to, message) in sends {

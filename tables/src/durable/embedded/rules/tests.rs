@@ -77,7 +77,7 @@ impl Model {
                 self.count += 1;
                 sent.push(self.count);
                 ledger
-                    .record(0, (vec![send(self.count)], Receipt::None), &mut || (id, clock))
+                    .record(0, (vec![send(self.count)], Receipt::Cast), &mut || (id, clock))
                     .unwrap();
             }
             3 => _ = self.senders[sender].commit(instance),
@@ -240,7 +240,7 @@ fn a_ledger_that_has_accepted_all_it_can_still_fits_with_an_error_on_every_line(
     let error = (0..).find_map(|id: u64| {
         let (to, message) = send(0);
         let sends = vec![(Address { key: id.to_string(), ..to }, message)];
-        let outcome = ledger.record(state.0.len(), (sends, Receipt::None), &mut || (!id, u64::MAX));
+        let outcome = ledger.record(state.0.len(), (sends, Receipt::Cast), &mut || (!id, u64::MAX));
         ledger.on_failed(!id, &"é".repeat(500));
         outcome.err()
     });
@@ -254,14 +254,14 @@ fn a_full_outbox_refuses_only_sends_that_are_retried_until_a_delivery_makes_room
     let add = |ledger: &mut Ledger, count, receipt| {
         ledger.record(0, (vec![send(0); count], receipt), &mut || (1, 1)).map(drop)
     };
-    while add(&mut ledger, 1, Receipt::Reply).is_ok() {}
-    assert_eq!(add(&mut ledger, 1, Receipt::None), Ok(()));
-    assert_eq!(add(&mut ledger, 0, Receipt::Reply), Ok(()));
+    while add(&mut ledger, 1, Receipt::Call).is_ok() {}
+    assert_eq!(add(&mut ledger, 1, Receipt::Cast), Ok(()));
+    assert_eq!(add(&mut ledger, 0, Receipt::Call), Ok(()));
     assert_eq!(add(&mut ledger, 1, Receipt::Mark(2, 1)), Ok(()));
     assert_eq!(add(&mut ledger, 9000, Receipt::Mark(2, 2)), Ok(()));
     assert_eq!(add(&mut ledger, 2000, Receipt::Mark(2, 3)), Err(CallError::Overloaded));
     ledger.on_applied(1, 9003);
-    assert_eq!(add(&mut ledger, 1, Receipt::Reply), Ok(()));
+    assert_eq!(add(&mut ledger, 1, Receipt::Call), Ok(()));
 }
 
 #[test]
