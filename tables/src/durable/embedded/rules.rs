@@ -96,7 +96,7 @@ impl Ledger {
             Receipt::Cast | Receipt::Call | Receipt::Row(_) => {}
             Receipt::Mark(line, number) => _ = self.marks.insert(line, number),
             Receipt::IdempotentCall(answer) => {
-                self.answers.push_back(Answer { at: self.clock, ..answer })
+                self.answers.push_back(Answer { at: self.clock, ..answer });
             }
         }
         let mut opened = Vec::new();
