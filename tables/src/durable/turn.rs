@@ -8,10 +8,17 @@
 //! The *receipt* says which message was handled. It is stored for a durable send or an idempotent call, so that a duplicate
 //! has no effect. The *book* is the instance's data in memory, which includes the committed state and what is staged.
 //!
-//! Nobody receives the `Err` of a cast, so a commit would consume a durable send whose sender has already been debited.
-//! It rolls the handler back instead, and the message stays stored; a receiver that declines a message must
-//! return `Ok` and send an answer. `cx.send` and `cx.enqueue` return no error, because `self.balance -= n; send()?` in
-//! a call would commit the debit alone. If they fail, they roll the handler back too.
+//! A *strict actor* is declared with `durable = Strict`. If it replies with an `Err`, its turn is rolled back instead of committed.
+//!
+//! Two rules apply to every durable actor:
+//!
+//! - If the handler of a cast returns an `Err`, the turn is rolled back. A message that was sent durably stays stored.
+//! - If `cx.send` or `cx.enqueue` fails, the turn is rolled back. Neither returns an error to the handler.
+//!
+//! For example, an account subtracts 10 from its balance and sends `deposit(10)` to another. Without the first rule, a failed
+//! deposit would consume the message and lose the money, because nobody receives the `Err` of a cast. To reject the deposit, the
+//! receiver must return `Ok` and send an answer. Without the second rule, `self.balance -= 10; send()?` in a call could commit
+//! the subtraction without the message.
 
 use std::sync::Arc;
 
@@ -58,40 +65,29 @@ pub fn decline_if<A: Durable>(cx: &Cx<A>, is_err: bool) {
     }
 }
 
-/// Commits a turn, or rolls it back. `receipt` is an error if the handler has failed. A handler that panics and does not get here has
-/// passed nothing to the writer. `may_change` is false if the handler cannot have changed the state, which then is not encoded.
+/// Commits a turn and releases its effects once it is stored, or rolls the turn back.
+///
+/// `may_change` is false if the handler cannot have changed the state, which then is not encoded. A handler that panics and does
+/// not get here has passed nothing to the writer.
 pub fn end_turn<A: Durable>(
     turn: HoldingEffects,
     actor: &mut A,
     cx: &Cx<A>,
     may_change: bool,
-    receipt: Result<Receipt, CallError>,
+    handler_result: Result<Receipt, CallError>,
 ) -> Result<(), CallError> {
     let mut effects = turn.finish();
     let instance = instance_of(cx);
     let mut staged = std::mem::take(&mut instance.state.lock().book().staged);
     staged.has_effects = !effects.actions.is_empty();
-    let Staged { clears_state, is_declined, .. } = staged;
-    let has_caller = !matches!(receipt, Ok(Receipt::Cast));
+    let clears_state = staged.clears_state;
+    let has_caller = !matches!(handler_result, Ok(Receipt::Cast));
+    let refusal = effects.refusal.take();
 
-    let result = match receipt {
-        Err(error) => Err(error),
-        // The `Err` is the reply, so a retry with the same request ID must get it too.
-        Ok(receipt) if is_declined => instance.commit_turn(None, Staged::default(), receipt),
-        Ok(receipt) => match effects.refusal.take() {
-            Some(why) => Err(CallError::BadMessage(why)),
-            None => commit_actor(&instance, actor, may_change, staged, receipt),
-        },
-    };
-    let outcome = match result {
-        Ok(()) if is_declined => Outcome::Declined,
-        Ok(()) => Outcome::Committed,
-        Err(error) => Outcome::Failed(error),
-    };
-
-    match outcome {
+    match try_commit(&instance, actor, may_change, staged, refusal, handler_result) {
         Outcome::Committed => {
             if clears_state {
+                // The commit deletes the stored state, but `actor` still has its old fields. This resets it to its initial state.
                 restore_committed_state(&instance, actor, cx);
             }
             if !effects.actions.is_empty() {
@@ -117,6 +113,39 @@ pub fn end_turn<A: Durable>(
             cx.undo_effects(effects);
             Err(error)
         }
+    }
+}
+
+/// Passes the writer all of a turn, only its receipt if it is declined, or nothing if it has failed.
+///
+/// `refusal` is the reason why an operation within the handler, such as `cx.send`, has failed.
+fn try_commit<A: Durable>(
+    instance: &Arc<Instance>,
+    actor: &A,
+    may_change: bool,
+    staged: Staged,
+    refusal: Option<String>,
+    handler_result: Result<Receipt, CallError>,
+) -> Outcome {
+    let receipt = match handler_result {
+        Ok(receipt) => receipt,
+        Err(error) => return Outcome::Failed(error),
+    };
+
+    if staged.is_declined {
+        // The `Err` is the reply, so a retry with the same request ID must get it too.
+        return match instance.commit_turn(None, Staged::default(), receipt) {
+            Ok(()) => Outcome::Declined,
+            Err(error) => Outcome::Failed(error),
+        };
+    }
+    if let Some(why) = refusal {
+        return Outcome::Failed(CallError::BadMessage(why));
+    }
+
+    match commit_actor(instance, actor, may_change, staged, receipt) {
+        Ok(()) => Outcome::Committed,
+        Err(error) => Outcome::Failed(error),
     }
 }
 
@@ -195,6 +224,9 @@ impl State {
 
 impl Instance {
     /// Passes a turn to the writer, unless it has nothing to store. `encoded` is the state, unless the handler cannot have changed it.
+    ///
+    /// The store's format decides where messages and receipts go. With *embedded storage*, they are part of the record that holds
+    /// the actor's state. With *row storage*, they are separate rows.
     pub(super) fn commit_turn(
         self: &Arc<Self>,
         mut encoded: Option<Encoded>,
@@ -220,8 +252,12 @@ impl Instance {
         drop(state);
 
         let has_output = !sends.is_empty() || !changes.is_empty();
+        // A reminder may query the actor before it makes the call that does its work, so a turn that does nothing must not end it.
+        // A turn with effects, such as a task or an event, must record that it ran, or a retry of the reminder would repeat them.
         let must_end_reminder = has_effects && reminder_change.is_some();
-        if !changes_state && !has_output && !receipt.must_be_stored() && !must_end_reminder {
+        let has_nothing_to_store =
+            !changes_state && !has_output && !receipt.must_be_stored() && !must_end_reminder;
+        if has_nothing_to_store {
             return Ok(());
         }
         if changes_bytes > CHANGES_BYTES_MAX {

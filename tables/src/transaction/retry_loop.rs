@@ -1,4 +1,9 @@
 //! The retry loop of optimistic transactions: runs the closure until it commits or, if it writes nothing, until its reads prove current.
+//!
+//! An *attempt* tries the transaction on one snapshot of the tables. On a node with a replica, it calls the closure once.
+//!
+//! A node without a replica (a *guest*) reads an *excerpt*: those rows of a snapshot that it has fetched from the leader. If the
+//! closure reads a row outside the excerpt, the guest fetches that row and calls the closure again, within the same attempt.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Size;
@@ -19,7 +24,7 @@ use crate::transaction::read_set::ReadSet;
 /// does not advance while the closure runs.
 const RUNS_MAX: u32 = 4096;
 
-/// The maximum number of fetches of one attempt, on a node without a replica (a guest).
+/// The maximum number of fetches of one attempt on a guest.
 const FETCHES_MAX: usize = 10_000;
 
 impl Tables {
@@ -30,18 +35,25 @@ impl Tables {
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Finished<T>, TableError> {
         let mut state = RetryState::begin(self, strategy).await?;
+        let mut source = self.source(&state.rows_to_fetch).await?;
         loop {
             let mut value = None;
-            let outcome = state.attempt(&mut |tx| {
+            let outcome = state.call_closure(source, &mut |tx| {
                 value = Some(body(tx)?);
                 Ok(())
             })?;
 
-            if let Step::Done { version, held } = state.advance(outcome).await?
-                && let Some(value) = value
-            {
-                return Ok(Finished { value, version, held });
-            }
+            let step = state.advance(outcome).await?;
+            source = match step {
+                Step::Done { version, held } => {
+                    let Some(value) = value else {
+                        unreachable!("`Done` follows only a call that has returned `Ok`")
+                    };
+                    return Ok(Finished { value, version, held });
+                }
+                Step::Rerun(extended) => extended,
+                Step::Restart { refused } => Box::pin(state.start_again(refused)).await?,
+            };
         }
     }
 
@@ -135,7 +147,7 @@ impl Tables {
 pub(crate) struct Strategy {
     /// A row whose wait queue the transaction joins before its first attempt.
     pub(crate) queue_at: Option<Contested>,
-    /// How often it may run, if less than usual.
+    /// The maximum number of attempts, if it is lower than [`RUNS_MAX`].
     pub(crate) runs_max: Option<u32>,
 }
 
@@ -149,11 +161,9 @@ pub(crate) struct Finished<T> {
 }
 
 /// What follows from one call of the closure.
-enum AttemptOutcome {
-    /// The closure has read rows that this node must fetch first.
-    Missed(Wanted),
-    /// There was no snapshot, so the closure was not called. This is only a fallback: `begin` and `advance` set one.
-    Expired,
+enum CallOutcome {
+    /// The closure has read rows outside `excerpt`, which this guest must fetch first.
+    Missed { excerpt: Source, missed: Wanted },
     /// Other transactions on this node are queued for a row that this attempt uses.
     Busy(Contested),
     /// The attempt could commit, but would force a transaction with priority to retry, so it waits.
@@ -164,12 +174,24 @@ enum AttemptOutcome {
     Reads(Result<(), TableError>, SnapshotReads),
 }
 
-/// What the loop does after an attempt.
+/// What the loop does after a call of the closure.
 enum Step {
-    /// The closure must be called again.
-    Retry,
     /// The transaction has succeeded. The fields are those of [`Finished`].
     Done { version: u64, held: Option<(Token, Holder)> },
+    /// The attempt continues: the closure is called again on these rows, which include the ones that it has missed.
+    Rerun(Source),
+    /// A new attempt begins. `refused` has the reads of this attempt if its commit has conflicted.
+    Restart { refused: Option<SnapshotReads> },
+}
+
+/// The result of fetching the rows that the closure has missed.
+enum FetchOutcome {
+    /// The rows that were fetched before, together with the missed ones.
+    Extended(Source),
+    /// The snapshot from which the excerpt came is unavailable.
+    SnapshotExpired,
+    /// The excerpt is too large, but includes the reads of earlier attempts. A new attempt without those may fit.
+    TooLargeWithEarlierReads,
 }
 
 /// How far the writes of an attempt have got.
@@ -190,8 +212,6 @@ struct SnapshotReads {
 /// What a transaction keeps between attempts. It is not generic over the closure, so that this code is compiled once.
 struct RetryState<'a> {
     contention: Contention<'a>,
-    /// What the next attempt reads. It is `None` only within [`RetryState::advance`].
-    source: Option<Source>,
     /// The rows that attempts have missed so far, on a node without a replica.
     rows_to_fetch: Wanted,
     /// Whether `rows_to_fetch` had rows before the current attempt and its fetches.
@@ -203,6 +223,7 @@ struct RetryState<'a> {
 }
 
 impl<'a> RetryState<'a> {
+    /// Waits in the queue that `strategy` names, if any, and returns the state for the first attempt.
     async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
         let mut contention = Contention::new(tables);
         if let Some(contested_row) = strategy.queue_at {
@@ -211,10 +232,8 @@ impl<'a> RetryState<'a> {
 
         let rows_to_fetch = Wanted::default();
         let runs_left = strategy.runs_max.unwrap_or(RUNS_MAX);
-        let source = Some(tables.source(&rows_to_fetch).await?);
         Ok(Self {
             contention,
-            source,
             rows_to_fetch,
             has_earlier_reads: false,
             is_fresh: false,
@@ -223,73 +242,66 @@ impl<'a> RetryState<'a> {
         })
     }
 
-    /// Calls the closure once, on the current snapshot.
-    fn attempt(
+    /// Calls the closure once. Consumes `source`, because a snapshot must not be kept while the transaction waits for others.
+    fn call_closure(
         &mut self,
+        source: Source,
         body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
-    ) -> Result<AttemptOutcome, TableError> {
-        let Some(source) = &self.source else { return Ok(AttemptOutcome::Expired) };
-        let mut tx = Tx::new(self.contention.tables, source);
-        let outcome = body(&mut tx);
-
-        if tx.missed.is_empty() {
-            tx.conclude(outcome, &mut self.contention)
-        } else {
-            Ok(AttemptOutcome::Missed(tx.missed))
-        }
+    ) -> Result<CallOutcome, TableError> {
+        let missed = {
+            let mut tx = Tx::new(self.contention.tables, &source);
+            let outcome = body(&mut tx);
+            if tx.missed.is_empty() {
+                return tx.conclude(outcome, &mut self.contention);
+            }
+            tx.missed
+        };
+        Ok(CallOutcome::Missed { excerpt: source, missed })
     }
 
-    /// Acts on the outcome of an attempt: finishes the transaction, or prepares the next attempt.
-    async fn advance(&mut self, outcome: AttemptOutcome) -> Result<Step, TableError> {
-        if !matches!(outcome, AttemptOutcome::Missed(_)) {
-            // A snapshot must not be kept while the transaction waits.
-            self.source = None;
-        }
-
-        let mut refused = None;
+    /// Fetches, waits, commits or validates, as `outcome` requires, and returns what the loop does next.
+    async fn advance(&mut self, outcome: CallOutcome) -> Result<Step, TableError> {
         match outcome {
-            AttemptOutcome::Missed(missed) => {
-                let source = self.source.take();
+            CallOutcome::Missed { excerpt, missed } => {
                 // Boxed, to keep the future of every transaction small.
-                self.source = Box::pin(self.fetch(source, missed)).await?;
-                if self.source.is_some() {
-                    return Ok(Step::Retry);
+                let fetched = Box::pin(self.fetch(excerpt, missed)).await?;
+                match fetched {
+                    FetchOutcome::Extended(source) => Ok(Step::Rerun(source)),
+                    FetchOutcome::SnapshotExpired | FetchOutcome::TooLargeWithEarlierReads => {
+                        // Both count as conflicts, so that the retry deadline applies.
+                        self.contention.on_conflict()?;
+                        Ok(Step::Restart { refused: None })
+                    }
                 }
-                self.contention.on_conflict()?;
             }
-            AttemptOutcome::Expired => self.contention.on_conflict()?,
-            AttemptOutcome::Busy(contested_row) => {
+            CallOutcome::Busy(contested_row) => {
                 self.contention.wait_in_queue(contested_row).await?;
+                Ok(Step::Restart { refused: None })
             }
-            AttemptOutcome::MustYield(priority) => {
+            CallOutcome::MustYield(priority) => {
                 self.contention.has_yielded = true;
                 Box::pin(priority.wait_until_over()).await;
+                Ok(Step::Restart { refused: None })
             }
-            AttemptOutcome::Writes(submission, basis) => {
-                let step = self.commit_writes(submission, basis.group).await?;
-                if matches!(step, Step::Done { .. }) {
-                    return Ok(step);
-                }
-                refused = Some(basis);
-            }
-            AttemptOutcome::Reads(result, basis) => {
+            CallOutcome::Writes(submission, basis) => self.commit_writes(submission, basis).await,
+            CallOutcome::Reads(result, basis) => {
                 if self.validate_reads(&basis).await? {
                     result?;
-                    return Ok(Step::Done { version: 0, held: None });
+                    Ok(Step::Done { version: 0, held: None })
+                } else {
+                    Ok(Step::Restart { refused: None })
                 }
             }
         }
-
-        Box::pin(self.start_again(refused)).await?;
-        Ok(Step::Retry)
     }
 
-    /// Sends the writes to the leader if they are unsent. Returns `Retry` after a conflict.
+    /// Sends the writes to the leader if they are unsent. Returns `Done`, or `Restart` after a conflict.
     async fn commit_writes(
         &mut self,
         submission: Submission,
-        group: Group,
+        basis: SnapshotReads,
     ) -> Result<Step, TableError> {
+        let group = basis.group;
         let written = match submission {
             Submission::Done(written) => written,
             Submission::Unsent { bytes, content, kind } => {
@@ -298,7 +310,7 @@ impl<'a> RetryState<'a> {
         };
         let Written::Committed(version, holder) = written else {
             self.contention.on_conflict()?;
-            return Ok(Step::Retry);
+            return Ok(Step::Restart { refused: Some(basis) });
         };
 
         self.contention.leave_queue();
@@ -322,8 +334,10 @@ impl<'a> RetryState<'a> {
         Ok(false)
     }
 
-    /// Prepares the next attempt. `refused` has the reads of a commit that has conflicted.
-    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<(), TableError> {
+    /// Prepares the next attempt, and returns the rows that it reads.
+    ///
+    /// `refused` has the reads of a commit that has conflicted. The transaction may first queue for the row that was stale.
+    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<Source, TableError> {
         self.runs_left = self.runs_left.saturating_sub(1);
         if self.runs_left == 0 {
             return Err(TableError::Contended);
@@ -339,18 +353,13 @@ impl<'a> RetryState<'a> {
             source = tables.source(&self.rows_to_fetch).await?;
         }
 
-        self.source = Some(source);
         self.has_earlier_reads = !self.rows_to_fetch.is_empty();
         self.fetches = 0;
-        Ok(())
+        Ok(source)
     }
 
-    /// Fetches the rows that an attempt has missed. Returns `None` if its snapshot has expired.
-    async fn fetch(
-        &mut self,
-        source: Option<Source>,
-        missed: Wanted,
-    ) -> Result<Option<Source>, TableError> {
+    /// Adds the rows that the closure has missed to `excerpt`, and remembers them so that later attempts fetch them in advance.
+    async fn fetch(&mut self, excerpt: Source, missed: Wanted) -> Result<FetchOutcome, TableError> {
         self.fetches += 1;
         if self.fetches >= FETCHES_MAX {
             return Err(TableError::TooLarge {
@@ -361,18 +370,22 @@ impl<'a> RetryState<'a> {
         }
 
         self.rows_to_fetch.extend(missed.clone());
-        let fetched = match source.filter(Source::is_fetched) {
-            Some(source) => self.contention.tables.fetch_more(source, &missed).await,
-            None => self.contention.tables.source(&self.rows_to_fetch).await.map(Some),
+        let fetched = if excerpt.is_fetched() {
+            self.contention.tables.fetch_more(excerpt, &missed).await
+        } else {
+            // The first fetch chooses the snapshot.
+            drop(excerpt);
+            self.contention.tables.source(&self.rows_to_fetch).await.map(Some)
         };
 
         match fetched {
-            // The excerpt also has rows that only earlier attempts have read.
+            Ok(Some(source)) => Ok(FetchOutcome::Extended(source)),
+            Ok(None) => Ok(FetchOutcome::SnapshotExpired),
             Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
                 self.rows_to_fetch = Wanted::default();
-                Ok(None)
+                Ok(FetchOutcome::TooLargeWithEarlierReads)
             }
-            fetched => fetched,
+            Err(error) => Err(error),
         }
     }
 }
@@ -385,27 +398,26 @@ impl Tx<'_> {
         self,
         outcome: Result<(), TableError>,
         contention: &mut Contention<'_>,
-    ) -> Result<AttemptOutcome, TableError> {
+    ) -> Result<CallOutcome, TableError> {
         let View { group, index, .. } = *self.view;
         match outcome {
             Ok(()) if self.has_writes() => {
                 if let Some(contested_row) = contention.queue_to_join(&self) {
-                    return Ok(AttemptOutcome::Busy(contested_row));
+                    return Ok(CallOutcome::Busy(contested_row));
                 }
                 if let Some(priority) = contention.priority_to_respect(&self) {
-                    return Ok(AttemptOutcome::MustYield(priority));
+                    return Ok(CallOutcome::MustYield(priority));
                 }
                 let submission = self.submit(contention.has_conflicted())?;
-                Ok(AttemptOutcome::Writes(
+                Ok(CallOutcome::Writes(
                     submission,
                     SnapshotReads { reads: self.reads, group, index },
                 ))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
-            outcome => Ok(AttemptOutcome::Reads(
-                outcome,
-                SnapshotReads { reads: self.reads, group, index },
-            )),
+            outcome => {
+                Ok(CallOutcome::Reads(outcome, SnapshotReads { reads: self.reads, group, index }))
+            }
         }
     }
 
