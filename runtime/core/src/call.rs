@@ -2,10 +2,6 @@
 //!
 //! [`Call`] is what a `#[call]` method of a pid returns. Await it, or set its `timeout` first, or `send` it
 //! now and await the [`PendingCall`] later. [`Reply`] is the callee's side.
-//!
-//! An actor's call to itself fails with `BadMessage`, because older nodes could not decode a new variant of
-//! `CallError`. The call fails only when the actor's own task awaits it, because a handler may poll it among others
-//! without needing its answer, as in a quorum write.
 
 mod attempt;
 mod blocking;
@@ -73,6 +69,7 @@ pub fn decode_reply<R: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<R
 pub struct Call<A: Actor, R> {
     message: A::Message,
     pid: Pid<A>,
+    /// Receives the answer of a local callee. `None` if the callee is remote.
     answer: Option<oneshot::Receiver<Answer<R>>>,
     /// `None` unless the call is local, and its handler may take the `Reply`.
     caller: Option<Arc<LocalCaller>>,
@@ -82,6 +79,21 @@ pub struct Call<A: Actor, R> {
     recorded: Recorded,
 }
 
+/// How the caller sends a call. Only an awaited call is checked for being an actor's call to itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SentBy {
+    /// The caller awaits the [`Call`] directly.
+    Await,
+    /// The caller uses [`Call::send`], and may await the answer later, or never.
+    Send,
+}
+
+/// The message of a call, and the record through which its handler can ask about a local caller.
+struct CallMessage<M> {
+    message: M,
+    caller: Option<Arc<LocalCaller>>,
+}
+
 impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// Builds a call. `make` receives the reply handle, and returns the message that carries it.
     pub fn new(
@@ -89,7 +101,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         decode: DecodeReply<R>,
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> Self {
-        let (mut reply, answer) = match pid.locality() {
+        let (reply, answer) = match pid.locality() {
             Locality::Local(_) => {
                 let (reply, answer) = Reply::pair();
                 (reply, Some(answer))
@@ -97,15 +109,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             Locality::Remote(_) => (Reply::nowhere(), None),
         };
 
-        // The reply of an actor that is written by hand cannot be reached once it is in the message.
-        let mut caller = None;
-        if !A::EXPOSES_REPLIES && answer.is_some() {
-            caller = Some(reply.attach_caller());
-        }
-        let mut message = make(reply);
-        if A::DEFERS_REPLIES && answer.is_some() {
-            caller = attach_caller::<A, R>(&mut message);
-        }
+        let is_local = answer.is_some();
+        let CallMessage { message, caller } = build_message::<A, R>(reply, is_local, make);
 
         let pid = pid.clone();
         Self { message, pid, answer, caller, decode, timeout: None, recorded: Recorded::Everything }
@@ -126,7 +131,9 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 
     /// Marks a call that is sent to another instance if it fails with `NoProc`, so that this failure is not counted.
-    /// As for a `Ref`, an error from the handler is never one that is safe to retry.
+    ///
+    /// A retry is safe only if the handler has not run. An error that the handler passes on, such as the `NoProc` of a call
+    /// of its own, is therefore never reported as an error that allows a retry.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
         self.recorded = Recorded::UnlessNoProc;
@@ -138,14 +145,16 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// This method does not fail itself: an error in sending becomes the result of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
         let deadline = Deadline::after(self.time_limit());
-        let mut pending = self.send_until(deadline, false);
+        let mut pending = self.send_until(deadline, SentBy::Send);
+        // A callee skips a call whose caller has gone, but a sent call must be handled even if nobody awaits it. If `pending`
+        // is dropped before its first poll, `detach` prevents the skip by moving the wait into a task.
         pending.detach = Some(PendingCall::detach);
         pending
     }
 
-    /// `is_awaited` is `false` if the caller uses [`Call::send`].
+    /// Sends the call, and returns a future that waits for its answer until `deadline`.
     #[inline]
-    fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
+    fn send_until(self, deadline: Deadline, sent_by: SentBy) -> PendingCall<R> {
         let timeout = self.time_limit();
         let Self { message, pid, answer, caller, decode, recorded, .. } = self;
 
@@ -157,6 +166,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
 
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
+                let is_awaited = sent_by == SentBy::Await;
                 let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
                 send_local(cell, message, answer, caller, deadline, tracking)
             }
@@ -169,6 +179,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
             }
+            // `new` creates a receiver for every local pid, so this arm only completes the match. No answer could arrive
+            // without a receiver, so the call is not sent.
             (Locality::Local(cell), None) => {
                 let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
                 PendingCall::unsent(cell.core().pid(), CastError::NoProc, deadline, tracking)
@@ -177,9 +189,38 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 }
 
-/// Only a handler that takes the `Reply` can ask about its caller, so other calls need no allocation and no clock.
+/// Builds the message of a call, and attaches a record of a local caller to `reply` if the handler may ask about the caller.
+///
+/// Only a handler that takes the `Reply` can ask. The record costs an allocation and a clock reading, so there are three cases:
+/// - An actor that is written by hand may take any reply, and hides it in the message, so the record is attached first.
+/// - A generated handler that *defers* its reply takes the `Reply`. The message tells which handler is called, so the record
+///   is attached afterwards.
+/// - Any other generated handler returns its answer, and needs no record.
 #[inline]
-fn attach_caller<A: Actor, R: 'static>(message: &mut A::Message) -> Option<Arc<LocalCaller>> {
+fn build_message<A: Actor, R: Send + 'static>(
+    mut reply: Reply<R>,
+    is_local: bool,
+    make: impl FnOnce(Reply<R>) -> A::Message,
+) -> CallMessage<A::Message> {
+    let is_written_by_hand = !A::EXPOSES_REPLIES;
+    let mut caller = None;
+    if is_written_by_hand && is_local {
+        caller = Some(reply.attach_caller());
+    }
+
+    let mut message = make(reply);
+    // The constant removes this step for an actor in which no handler defers its reply.
+    if A::DEFERS_REPLIES && is_local {
+        caller = attach_caller_if_deferred::<A, R>(&mut message);
+    }
+    CallMessage { message, caller }
+}
+
+/// Attaches a record of the caller to the `Reply` in `message`, if the handler of that message takes the `Reply`.
+#[inline]
+fn attach_caller_if_deferred<A: Actor, R: 'static>(
+    message: &mut A::Message,
+) -> Option<Arc<LocalCaller>> {
     if !A::defers_reply(message) {
         return None;
     }
@@ -217,7 +258,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
 
     fn into_future(self) -> PendingCall<R> {
         let deadline = Deadline::from_first_poll(self.time_limit());
-        self.send_until(deadline, true)
+        self.send_until(deadline, SentBy::Await)
     }
 }
 

@@ -29,6 +29,11 @@
 //! | `returns` | returned casts and flushes between two nodes |
 //! | `shutdown` | the last flush of a node |
 //! | `dead_letters` | reports of casts that cannot be delivered |
+//!
+//! A router binds to a pid, and a closed mailbox returns its casts. Three other designs were rejected:
+//! - Putting the key on each message would cost bytes and a lookup.
+//! - Forwarding by the old node would need hop limits, and keep a leaving node alive.
+//! - With one lane for each shard, a long cast would delay the other senders to that shard.
 
 pub(crate) mod address;
 mod budget;

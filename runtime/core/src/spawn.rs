@@ -1,7 +1,9 @@
 //! Spawns actors on this node or on another, and sets up their link, monitor and name in the same step.
 //!
-//! A local spawner polls `init` first, unless it may have to give the start up, or is itself in `init`. A second task
-//! costs a fifth of a spawn, but nested polls would use up the stack.
+//! A task that awaits a local spawn runs the child's `init` itself, until `init` first waits. Leaving that to a second task
+//! would cost about a fifth of the time of a spawn. In two cases, `init` runs in the child's task from the start:
+//! - The spawner may have to abandon the start, as after a timeout, which it could not do while `init` blocks its task.
+//! - The spawner is itself in `init`, so a chain of spawns would nest their polls, and could overflow the stack.
 
 mod at_once;
 pub(crate) mod encoded;

@@ -1,5 +1,8 @@
 //! The part of an actor's record that does not depend on its type: its links and monitors, which are together called
 //! *bonds*, and its exit state.
+//!
+//! An *owner* is an actor that has started children with `Cx::child`. Together with those children and their descendants
+//! it forms a *unit*, which is busy while any member is, and drains as a whole.
 
 mod hosting;
 mod lingering;
@@ -23,7 +26,6 @@ use crate::lazy::Outlined;
 use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::pid::AnyPid;
 use crate::proto::links::{Bonds, ExitNotifications};
-use crate::proto::supervision::Restart;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::scheduling::task_or_thread::KillSwitch;
@@ -34,13 +36,16 @@ use crate::supervisor::restart_state::LentSlot;
 pub(crate) struct Core {
     pid: AnyPid,
     type_name: fn() -> &'static str,
-    supervised: bool,
+    is_stopped_by_another: bool,
     will_be_restarted: bool,
     /// Whether the actor is below the owner of a [unit](crate::drain::unit), or below a supervisor on another node, which may be in one.
     pub(crate) may_be_in_unit: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
+    /// Whether the actor has joined a process group, and whether it has stopped taking messages. Once both hold, the
+    /// registry is told.
     pub(super) closing: Closing,
+    /// Whether the actor's start has succeeded, and whether anyone has waited for that.
     start: start::Start,
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
@@ -61,7 +66,9 @@ struct Lifecycle {
     is_torn_down: bool,
     /// See [`ExitCleanup::is_listed`].
     is_listed: bool,
+    /// Whether `init` has spent part of its timeout in one of the node's queues. If so, the timeout restarts on expiry.
     start_wait: StartWait,
+    /// How the drain of the actor's unit has ended. `None` until such a drain ends.
     drained: Option<Drained>,
     extras: LazyBox<Extras>,
 }
@@ -93,6 +100,14 @@ impl Unset for Extras {
 }
 
 /// Whether an actor is running, is about to exit, or has exited.
+///
+/// The state only moves forwards, and the first reason is kept:
+/// - `Running` to `Decided`: the actor is killed, or its code has ended while it still has tasks or children.
+/// - `Decided` to `Lingering`: its code and its tasks have ended, but children remain.
+/// - Any of those to `Exited`: nothing is left to wait for. From here on, new bonds are refused.
+///
+/// After `Exited`, the actor releases what it held. Only then is `Lifecycle::is_torn_down` set, and those who wait for the
+/// teardown are notified.
 enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
@@ -100,6 +115,8 @@ enum ExitState {
     /// The actor has stopped, and is waiting for its [children](super::child_exits).
     Lingering {
         reason: SmallReason,
+        /// Whether the calls that the actor left unanswered have been failed ahead of its exit. A child may be one of
+        /// the callers, and the two would otherwise wait for each other.
         has_released_callers: bool,
     },
     Exited(SmallReason),
@@ -122,25 +139,13 @@ impl Core {
             lifecycle.extras.slot = Some(slot.clone());
         }
 
-        // `is_supervised` is the widest notion: a supervisor, an owner or a host is responsible for stopping the actor.
-        let has_handoff = options.handoff.is_some();
-        let is_stopped_by_another =
-            options.supervised || options.is_stopped_by_owner || has_handoff;
-
-        // A supervisor stops all of its children, but does not restart the temporary ones.
-        let is_restarted_by_supervisor =
-            options.supervised && options.restart != Restart::Temporary;
-
-        // A supervisor's child has a shutdown time, even if the supervisor is on another node. It shares its parent's unit.
-        let is_supervisors_child = options.shutdown.is_some();
-
         Self {
             pid,
             type_name,
-            supervised: is_stopped_by_another,
-            will_be_restarted: has_handoff || is_restarted_by_supervisor,
+            is_stopped_by_another: options.is_stopped_by_another(),
+            will_be_restarted: options.will_be_restarted(),
             may_be_in_unit: options.is_stopped_by_owner
-                || (is_supervisors_child && parent_may_be_in_unit(options)),
+                || (options.has_supervisor_on_any_node() && parent_may_be_in_unit(options)),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             start: start::Start::default(),
@@ -168,9 +173,9 @@ impl Core {
         self.parent.as_ref()
     }
 
-    /// Whether a supervisor, or the host of the actor's key, is responsible for stopping the actor.
+    /// Whether a supervisor, an owner, or the host of the actor's key, is responsible for stopping the actor.
     pub(crate) fn is_supervised(&self) -> bool {
-        self.supervised
+        self.is_stopped_by_another
     }
 
     /// Whether another instance follows if this one exits abnormally.
@@ -285,6 +290,7 @@ impl Core {
     }
 }
 
+/// A supervisor's child belongs to the same unit as its parent, the supervisor.
 fn parent_may_be_in_unit(options: &Options) -> bool {
     let Some(parent) = &options.parent else { return false };
     match parent.home().local_cell(parent.serial()) {

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::remote::{send_encoded, send_remote};
 use super::reply::{LocalCaller, Reply};
 use super::tracking::{Recorded, Tracking};
-use super::{Answer, DecodeReply, Pending, PendingCall, attach_caller, send_local};
+use super::{Answer, DecodeReply, Pending, PendingCall, attach_caller_if_deferred, send_local};
 use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord};
 use crate::codec::MethodId;
@@ -32,7 +32,7 @@ impl<R: Send + 'static> PendingCall<R> {
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
-        let caller = attach_caller::<A, R>(&mut message);
+        let caller = attach_caller_if_deferred::<A, R>(&mut message);
         if let Some(kept) = kept_caller {
             kept.clone_from(&caller);
         }

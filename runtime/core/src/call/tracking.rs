@@ -355,7 +355,9 @@ impl Tracking {
     /// Returns an error if the callee itself awaits the call, and has taken no message since it made the call.
     ///
     /// A poll with another waker than that of the callee's task is not such a wait: a handler may put the call into a
-    /// `FuturesUnordered`, take the first few answers, and leave the rest to a task.
+    /// `FuturesUnordered`, take the first few answers, and leave the rest to a task, as in a quorum write.
+    ///
+    /// The refusal uses `BadMessage`, because older nodes could not decode a new variant of `CallError`.
     fn refuse_self_call<R>(&mut self, state: &Pending<R>, waker: &Waker) -> Option<CallError> {
         let SelfCall { taken, can_be_skipped } = self.extras.as_ref()?.self_call?;
         let (Pending::Local { callee, .. } | Pending::Pushing { callee, .. }) = state else {

@@ -19,6 +19,10 @@ use crate::reason::ExitReason;
 /// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
 const IDLE_SLOTS_MAX: usize = 32;
 
+/// The mailbox of an actor whose messages have the type `M`.
+///
+/// `repr(C)` keeps `shared` first. Its count of handled messages is then next to `activity`, which precedes the mailbox in
+/// the actor's record. The actor writes both for each message, so they should share a cache line.
 #[repr(C)]
 pub(crate) struct Mailbox<M> {
     pub(super) shared: Shared<Queue<Item<M>>>,

@@ -1,11 +1,15 @@
-//! The router of one address. While the router is bound to a started instance and nothing is queued,
-//! senders send directly. Otherwise they queue their casts, and `driver` sends them.
-//! The path of a cast is in `cast` and `queue`, and that of a caller in `lookup`.
+//! The router of one address.
 //!
-//! A router binds to a pid, and a closed mailbox returns its casts. Three other designs were rejected:
-//! - Putting the key on each message would cost bytes and a lookup.
-//! - Forwarding by the old node would need hop limits, and keep a leaving node alive.
-//! - With one lane for each shard, a long cast would delay the other senders to that shard.
+//! An *address* is a destination that outlives its actor: a key, a name, a supervised child or a process group. An *instance*
+//! is one run of an actor at that address, and the *binding* is the router's record of the instance to which it sends.
+//! A *sent call* is one whose caller continues without awaiting it, so the caller's later messages must not overtake it.
+//!
+//! A cast takes this path:
+//! 1. If the router is bound to a started instance and nothing is queued, the sender sends the cast directly (`cast`).
+//! 2. Otherwise the sender queues the cast (`queue`). A task, the *driver*, locates an instance, binds to it, and sends the cast.
+//! 3. If the instance's mailbox has closed, the cast returns to the router, and waits for the next instance.
+//!
+//! The path of a caller is in `lookup`.
 
 mod cast;
 mod instance;
@@ -43,7 +47,8 @@ pub(crate) struct Router {
     casting: OnceLock<Casting>,
     /// Set by the first call that is sent or forwarded.
     pub(super) latest_calls: OnceLock<Arc<LatestCalls>>,
-    /// Whether a call has had the chance to be relayed: see [`Router::relay`].
+    /// Whether a call has had the chance to be *relayed*: sent to the key's host, which passes it to the instance. That saves
+    /// the round trip that asks for the pid. Only the first call may be relayed, so that the host is no bottleneck.
     has_relayed: AtomicBool,
 }
 
@@ -66,6 +71,7 @@ pub(super) struct Casting {
     id: u64,
     /// This router's part of the limit on queued casts.
     share: Arc<Share>,
+    /// Measures how long the address has had neither an instance nor a supervisor. Casts expire by this clock.
     pub(super) clock: Mutex<WaitClock>,
     /// Tells the driver to check again whether its casts may keep waiting.
     pub(super) supervision_changed: Notify,
@@ -133,11 +139,16 @@ impl Router {
         if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
     }
 
-    /// Wakes the actors that must not wait for the `init` that has begun.
+    /// Wakes the actors that wait at this router, because the `init` that has begun may in turn wait for one of them.
+    ///
+    /// To avoid that deadlock, an actor that waits for room may queue extra casts. An actor that only asks for the pid
+    /// skips the queue, and so does the starting instance itself.
     pub(super) fn note_starting(self: &Arc<Self>) {
         self.casting().starting.notify_waiters();
     }
 
+    /// Wakes the senders that still wait for room after the queue has emptied. Each cast that leaves the queue wakes only one
+    /// sender, so some remain if there were more senders than casts.
     pub(super) async fn wake_remaining_senders(&self) {
         if let Some(casting) = self.casting.get() {
             casting.share.wake_remaining().await;
@@ -162,6 +173,8 @@ impl Router {
     /// Drops the queued casts and callers, because the node shuts down.
     pub(super) fn abandon(&self) {
         let casts = self.route.lock().take_casts();
+        // Dropping a caller wakes it to try again. Holding the callers until the end does that outside of the lock, and
+        // after the casts have become dead letters.
         let _callers = self.route.lock().take_callers();
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
 

@@ -88,6 +88,23 @@ impl Options {
         if self.link { self.parent.as_ref() } else { None }
     }
 
+    /// Whether a supervisor, an owner, or the host of the actor's key, is responsible for stopping the actor.
+    pub(crate) fn is_stopped_by_another(&self) -> bool {
+        self.supervised || self.is_stopped_by_owner || self.handoff.is_some()
+    }
+
+    /// Whether a host or a supervisor starts another instance if this one exits abnormally.
+    pub(crate) fn will_be_restarted(&self) -> bool {
+        let is_restarted_by_supervisor = self.supervised && self.restart != Restart::Temporary;
+        self.handoff.is_some() || is_restarted_by_supervisor
+    }
+
+    /// Whether the actor is a supervisor's child. The shutdown time shows this, because it is sent with a spawn on another
+    /// node, whereas `supervised` is not.
+    pub(crate) fn has_supervisor_on_any_node(&self) -> bool {
+        self.shutdown.is_some()
+    }
+
     /// How long the spawner waits for the outcome of the spawn.
     pub(super) fn answer_timeout(&self) -> Duration {
         self.timeout.saturating_add(ANSWER_TIME)

@@ -113,7 +113,7 @@ impl State {
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
-            child.is_pending = false;
+            child.is_waiting_out_outage = false;
             child.is_drained = false;
         }
 
@@ -165,7 +165,7 @@ impl State {
         let pending_pid = if is_first { child.pid_if_starts_pending(&error) } else { None };
         if pending_pid.is_some() {
             child.note_start_failure(&error);
-            child.is_pending = true;
+            child.is_waiting_out_outage = true;
         } else if operation.purpose.request_id().is_none() {
             child.note_start_failure(&error);
             if self.rules.is_restart || !matches!(operation.purpose, Purpose::Init) {
@@ -174,7 +174,7 @@ impl State {
         }
 
         match operation.purpose {
-            Purpose::Init if !child.is_standby() && !child.is_pending => {
+            Purpose::Init if !child.is_standby() && !child.is_waiting_out_outage => {
                 let why = format_args!("the child {:?} did not start: {error}", child.label());
                 let reason = ExitReason::error(why);
                 let lacks_node =
