@@ -59,8 +59,6 @@ async fn postgres_is_not_revealed_and_is_refused_with_another_folder() {
         assert!(!arguments.contains("postgres://"));
     }
 
-    assert_is_refused(&Cluster::new(url));
-
     server.kill().await;
     let (status, text) = http::get(&cluster.address(0), "/auctions");
     assert_eq!(status, 503);
@@ -71,6 +69,10 @@ async fn postgres_is_not_revealed_and_is_refused_with_another_folder() {
     until(|| launcher.0.try_wait().unwrap(), Option::is_some);
     cluster.postgres = None;
     assert_is_refused(&cluster);
+
+    // Beside the running cluster, this one would only have waited.
+    server.boot().await;
+    assert_is_refused(&Cluster::new(url));
 }
 
 fn assert_is_refused(cluster: &Cluster) {
