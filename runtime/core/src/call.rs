@@ -76,6 +76,7 @@ pub struct Call<A: Actor, R> {
     decode: DecodeReply<R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
+    /// What the node's diagnostics record about this call: its wait, its duration and its failure, or only some of those.
     recorded: Recorded,
 }
 
@@ -229,6 +230,7 @@ fn attach_caller_if_deferred<A: Actor, R: 'static>(
     Some(reply.attach_caller())
 }
 
+/// Puts a call into a local mailbox. If the call has to wait for room, the returned future continues that wait.
 #[inline]
 fn send_local<A: Actor, R>(
     cell: Arc<ActorCell<A>>,

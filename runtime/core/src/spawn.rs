@@ -65,7 +65,7 @@ pub struct Spawn<A: Actor> {
     on: Option<NodeId>,
     args: A::Args,
     encode: Option<EncodeArgs<A>>,
-    /// The serial of a parent on this node. It matters only together with another option, so it is stored apart.
+    /// The serial of a parent on this node. It is kept outside `options`, so that a plain spawn need not allocate those.
     parent: Option<u64>,
     options: LazyBox<Options>,
 }
@@ -124,7 +124,7 @@ impl<A: Actor> Spawn<A> {
     pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
         let mut spawn = self.from(cx);
         // `init` must not run in this task, because the exit of this actor waits for its tasks.
-        spawn.options.apart = true;
+        spawn.options.init_in_own_task = true;
         cx.task_of_spawn(|request| {
             spawn.options.request = Some(request);
             spawn.into_future()
@@ -197,7 +197,7 @@ impl<A: Actor> Spawn<A> {
     /// continues.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.options.timeout = timeout;
-        self.options.apart = true;
+        self.options.init_in_own_task = true;
         self
     }
 

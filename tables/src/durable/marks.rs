@@ -93,7 +93,7 @@ impl Instance {
         let rows =
             vec![delete(MARKS, bytes_of(&line)), put(MARKS, self.floor_key(), &floor.max(stamp))];
         let added = self.add_to_commit(|state| {
-            state.add_changes(Vec::new(), rows.iter().map(change_bytes).sum());
+            state.request_commit(Vec::new(), rows.iter().map(change_bytes).sum());
             state.add_rows(rows);
             Ok(())
         });

@@ -124,7 +124,7 @@ impl Instance {
         // After an error the instance exits, and the message stays as it is.
         let _ = self.add_to_commit(|state| {
             let change = row.update(key);
-            state.add_changes(Vec::new(), change_bytes(&change));
+            state.request_commit(Vec::new(), change_bytes(&change));
             state.add_rows(vec![change]);
             Ok(())
         });

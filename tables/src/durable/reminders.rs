@@ -148,7 +148,8 @@ impl Instance {
         self.remind(due, |on_reply| {
             on_reply(&Bytes::new(), false);
             let staged = std::mem::take(&mut self.state.lock().book().staged);
-            match self.commit_turn(None, Staged { has_effects: true, ..staged }, Receipt::Call) {
+            match self.submit_to_writer(None, Staged { has_effects: true, ..staged }, Receipt::Call)
+            {
                 Ok(()) => Ok(Bytes::new()),
                 Err(error) => Err(Response::Refused(error.to_string())),
             }

@@ -5,6 +5,9 @@
 //! 3. Commit or roll back: all of it goes to the writer, or the actor returns to the state of its latest commit.
 //! 4. Release effects: replies, tasks and events proceed once the commit is stored.
 //!
+//! The *writer* stores an instance's commits in the background, and collects new turns in its *open commit*. The *gate* holds
+//! effects back until their commit is stored. A *reminder* is a stored job that calls the actor, and is retried until it is ended.
+//!
 //! The *receipt* says which message was handled. It is stored for a durable send or an idempotent call, so that a duplicate
 //! has no effect. The *book* is the instance's data in memory, which includes the committed state and what is staged.
 //!
@@ -50,8 +53,8 @@ pub(super) struct Update {
 
 /// How a turn has ended.
 enum Outcome {
-    /// The writer has the turn's changes, if there are any.
-    Committed,
+    /// The writer has the turn's changes, if there are any. They may not be stored yet.
+    Submitted,
     /// A strict actor has replied with an `Err`. The turn is rolled back, but its receipt is committed.
     Declined,
     /// The handler or the commit has failed. The turn is rolled back.
@@ -84,8 +87,8 @@ pub fn end_turn<A: Durable>(
     let has_caller = !matches!(handler_result, Ok(Receipt::Cast));
     let refusal = effects.refusal.take();
 
-    match try_commit(&instance, actor, may_change, staged, refusal, handler_result) {
-        Outcome::Committed => {
+    match decide_outcome(&instance, actor, may_change, staged, refusal, handler_result) {
+        Outcome::Submitted => {
             if clears_state {
                 // The commit deletes the stored state, but `actor` still has its old fields. This resets it to its initial state.
                 restore_committed_state(&instance, actor, cx);
@@ -119,7 +122,7 @@ pub fn end_turn<A: Durable>(
 /// Passes the writer all of a turn, only its receipt if it is declined, or nothing if it has failed.
 ///
 /// `refusal` is the reason why an operation within the handler, such as `cx.send`, has failed.
-fn try_commit<A: Durable>(
+fn decide_outcome<A: Durable>(
     instance: &Arc<Instance>,
     actor: &A,
     may_change: bool,
@@ -134,7 +137,7 @@ fn try_commit<A: Durable>(
 
     if staged.is_declined {
         // The `Err` is the reply, so a retry with the same request ID must get it too.
-        return match instance.commit_turn(None, Staged::default(), receipt) {
+        return match instance.submit_to_writer(None, Staged::default(), receipt) {
             Ok(()) => Outcome::Declined,
             Err(error) => Outcome::Failed(error),
         };
@@ -143,21 +146,24 @@ fn try_commit<A: Durable>(
         return Outcome::Failed(CallError::BadMessage(why));
     }
 
-    match commit_actor(instance, actor, may_change, staged, receipt) {
-        Ok(()) => Outcome::Committed,
+    match encode_and_submit(instance, actor, may_change, staged, receipt) {
+        Ok(()) => Outcome::Submitted,
         Err(error) => Outcome::Failed(error),
     }
 }
 
-/// Encodes the actor, and commits it with what its handler has staged.
-fn commit_actor<A: Durable>(
+/// Encodes the actor, and passes it to the writer with what its handler has staged.
+///
+/// *Unknown fields* are stored fields that another build has written and this build lacks. They are written back with the state.
+fn encode_and_submit<A: Durable>(
     instance: &Arc<Instance>,
     actor: &A,
     may_change: bool,
     staged: Staged,
     receipt: Receipt,
 ) -> Result<(), CallError> {
-    // Encoding drops the unknown fields whose struct is gone. It works on a copy, because a rollback must keep them.
+    // If the handler has removed a nested struct, encoding drops that struct's unknown fields. A rollback would bring the
+    // struct back, so the book keeps its own copy until the writer has accepted the turn.
     let mut unknown_fields = instance.state.lock().book().unknown.clone();
     let had_unknown_fields = unknown_fields.is_some();
 
@@ -167,12 +173,25 @@ fn commit_actor<A: Durable>(
     } else if may_change {
         encoded = Some(instance.encode_fields(actor, &mut unknown_fields).map_err(call_error)?);
     }
-    instance.commit_turn(encoded, staged, receipt)?;
+    instance.submit_to_writer(encoded, staged, receipt)?;
 
     if had_unknown_fields {
         instance.state.lock().book().unknown = unknown_fields;
     }
     Ok(())
+}
+
+/// Whether a turn has anything to store.
+fn needs_commit(changes_state: bool, staged: &Staged, receipt: &Receipt) -> bool {
+    // A reminder may make several calls, and `reminder_change` records it as delivered. That alone needs no commit, because the
+    // call may be a query before the real work. After an effect, such as a task, it does: a retry would repeat the effect.
+    let must_end_reminder = staged.has_effects && staged.reminder_change.is_some();
+    changes_state || has_output(staged) || receipt.must_be_stored() || must_end_reminder
+}
+
+/// Whether the handler has sent a message or changed a job.
+fn has_output(staged: &Staged) -> bool {
+    !staged.sends.is_empty() || !staged.changes.is_empty()
 }
 
 /// Replaces the actor by the state of its latest commit. After `clear_state`, that is its initial state.
@@ -184,6 +203,7 @@ fn restore_committed_state<A: Durable>(instance: &Instance, actor: &mut A, cx: &
     }
 }
 
+/// Converts the failure of a commit into the error that the caller gets.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
 pub(super) fn call_error(error: TableError) -> CallError {
     match error {
@@ -208,12 +228,15 @@ impl State {
             book.state = Some(book.initial_state.clone());
         }
 
-        self.add_changes(update.changes, update.changes_bytes);
+        self.request_commit(update.changes, update.changes_bytes);
         self.count_cast();
     }
 
-    /// Asks for a commit, whose jobs and rows have this many further bytes.
-    pub(super) fn add_changes(&mut self, changes: Vec<Change>, bytes: usize) {
+    /// Marks the open commit as needing a write, even if `changes` is empty, and adds `changes` to it.
+    ///
+    /// `bytes` is the size of the changes, and of any rows that the caller adds. The total restarts whenever the writer has
+    /// caught up. While it is at least [`CHANGES_BYTES_MAX`], the actor waits for the writer.
+    pub(super) fn request_commit(&mut self, changes: Vec<Change>, bytes: usize) {
         if self.is_all_stored() {
             self.book().changes_bytes = 0;
         }
@@ -227,39 +250,27 @@ impl Instance {
     ///
     /// The store's format decides where messages and receipts go. With *embedded storage*, they are part of the record that holds
     /// the actor's state. With *row storage*, they are separate rows.
-    pub(super) fn commit_turn(
+    pub(super) fn submit_to_writer(
         self: &Arc<Self>,
         mut encoded: Option<Encoded>,
         staged: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
-        let Staged {
-            sends,
-            mut changes,
-            changes_bytes,
-            clears_state,
-            reminder_change,
-            has_effects,
-            ..
-        } = staged;
-
         let mut state = self.state.lock();
         let book = state.book();
         if encoded.as_ref() == Some(book.current()) {
             encoded = None;
         }
-        let changes_state = encoded.is_some() || (clears_state && book.state.is_some());
+        let changes_state = encoded.is_some() || (staged.clears_state && book.state.is_some());
         drop(state);
 
-        let has_output = !sends.is_empty() || !changes.is_empty();
-        // A reminder may query the actor before it makes the call that does its work, so a turn that does nothing must not end it.
-        // A turn with effects, such as a task or an event, must record that it ran, or a retry of the reminder would repeat them.
-        let must_end_reminder = has_effects && reminder_change.is_some();
-        let has_nothing_to_store =
-            !changes_state && !has_output && !receipt.must_be_stored() && !must_end_reminder;
-        if has_nothing_to_store {
+        if !needs_commit(changes_state, &staged, &receipt) {
             return Ok(());
         }
+
+        let has_output = has_output(&staged);
+        let Staged { sends, mut changes, changes_bytes, clears_state, reminder_change, .. } =
+            staged;
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
@@ -278,6 +289,7 @@ impl Instance {
         self.commit_rows(&row_storage, update, sends, receipt)
     }
 
+    /// Reports a rollback as a problem of the node. If the turn has handled a cast, counts that cast as lost.
     fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
         let is_full = *error == CallError::Overloaded;
         let why =
@@ -297,6 +309,7 @@ impl Instance {
     }
 }
 
+/// Returns the data that the actor shares with its writer. The context holds it as the actor's gate.
 pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
 }
@@ -310,7 +323,7 @@ pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     instance_of(cx)
 }
 
-/// Adds a change of about `bytes` bytes to the turn. It may run several times.
+/// Stages a change of about `bytes` bytes, which the writer gets only if the turn commits. `change` may run several times.
 ///
 /// It is tried at once, because a refusal by the store would fail the commits of other handlers too.
 pub fn add_change<A: Durable>(

@@ -1,4 +1,4 @@
-//! The retry loop of optimistic transactions: runs the closure until it commits or, if it writes nothing, until its reads prove current.
+//! The retry loop of optimistic transactions: calls the closure until it commits or, if it writes nothing, until its reads prove current.
 //!
 //! An *attempt* tries the transaction on one snapshot of the tables. On a node with a replica, it calls the closure once.
 //!
@@ -22,7 +22,7 @@ use crate::transaction::read_set::ReadSet;
 
 /// The maximum number of attempts. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
 /// does not advance while the closure runs.
-const RUNS_MAX: u32 = 4096;
+const ATTEMPTS_MAX: u32 = 4096;
 
 /// The maximum number of fetches of one attempt on a guest.
 const FETCHES_MAX: usize = 10_000;
@@ -51,7 +51,7 @@ impl Tables {
                     };
                     return Ok(Finished { value, version, held });
                 }
-                Step::Rerun(extended) => extended,
+                Step::CallAgain(extended) => extended,
                 Step::Restart { refused } => Box::pin(state.start_again(refused)).await?,
             };
         }
@@ -147,8 +147,8 @@ impl Tables {
 pub(crate) struct Strategy {
     /// A row whose wait queue the transaction joins before its first attempt.
     pub(crate) queue_at: Option<Contested>,
-    /// The maximum number of attempts, if it is lower than [`RUNS_MAX`].
-    pub(crate) runs_max: Option<u32>,
+    /// The maximum number of attempts, if it is lower than [`ATTEMPTS_MAX`].
+    pub(crate) attempts_max: Option<u32>,
 }
 
 /// A transaction that has succeeded.
@@ -179,7 +179,7 @@ enum Step {
     /// The transaction has succeeded. The fields are those of [`Finished`].
     Done { version: u64, held: Option<(Token, Holder)> },
     /// The attempt continues: the closure is called again on these rows, which include the ones that it has missed.
-    Rerun(Source),
+    CallAgain(Source),
     /// A new attempt begins. `refused` has the reads of this attempt if its commit has conflicted.
     Restart { refused: Option<SnapshotReads> },
 }
@@ -211,14 +211,16 @@ struct SnapshotReads {
 
 /// What a transaction keeps between attempts. It is not generic over the closure, so that this code is compiled once.
 struct RetryState<'a> {
+    /// The transaction's conflicts so far, and its place in the wait queue of a contested row.
     contention: Contention<'a>,
     /// The rows that attempts have missed so far, on a node without a replica.
     rows_to_fetch: Wanted,
     /// Whether `rows_to_fetch` had rows before the current attempt and its fetches.
     has_earlier_reads: bool,
-    /// Whether reads now include all that was acknowledged before the call.
+    /// Whether reads now include all that was acknowledged before the transaction began.
     is_fresh: bool,
-    runs_left: u32,
+    attempts_left: u32,
+    /// How many fetches the current attempt has made.
     fetches: usize,
 }
 
@@ -231,13 +233,13 @@ impl<'a> RetryState<'a> {
         }
 
         let rows_to_fetch = Wanted::default();
-        let runs_left = strategy.runs_max.unwrap_or(RUNS_MAX);
+        let attempts_left = strategy.attempts_max.unwrap_or(ATTEMPTS_MAX);
         Ok(Self {
             contention,
             rows_to_fetch,
             has_earlier_reads: false,
             is_fresh: false,
-            runs_left,
+            attempts_left,
             fetches: 0,
         })
     }
@@ -266,7 +268,7 @@ impl<'a> RetryState<'a> {
                 // Boxed, to keep the future of every transaction small.
                 let fetched = Box::pin(self.fetch(excerpt, missed)).await?;
                 match fetched {
-                    FetchOutcome::Extended(source) => Ok(Step::Rerun(source)),
+                    FetchOutcome::Extended(source) => Ok(Step::CallAgain(source)),
                     FetchOutcome::SnapshotExpired | FetchOutcome::TooLargeWithEarlierReads => {
                         // Both count as conflicts, so that the retry deadline applies.
                         self.contention.on_conflict()?;
@@ -338,8 +340,8 @@ impl<'a> RetryState<'a> {
     ///
     /// `refused` has the reads of a commit that has conflicted. The transaction may first queue for the row that was stale.
     async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<Source, TableError> {
-        self.runs_left = self.runs_left.saturating_sub(1);
-        if self.runs_left == 0 {
+        self.attempts_left = self.attempts_left.saturating_sub(1);
+        if self.attempts_left == 0 {
             return Err(TableError::Contended);
         }
 

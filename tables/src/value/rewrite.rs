@@ -18,8 +18,8 @@ use crate::value::state_text;
 /// Most rows that one transaction converts. A concurrent write to any of them makes it run again.
 const BATCH_ROWS_MAX: usize = 128;
 
-/// Most runs of a batch before it is halved.
-const BATCH_RUNS_MAX: u32 = 4;
+/// Most attempts of a batch before it is halved.
+const BATCH_ATTEMPTS_MAX: u32 = 4;
 
 /// A transaction takes no further row once its old rows have this many bytes, since other writes wait behind it.
 const BATCH_BYTES_MAX: usize = 256 << 10;
@@ -160,8 +160,8 @@ impl Rewrite<'_> {
         let mut skipped = None;
         let mut rows_max = BATCH_ROWS_MAX;
         loop {
-            let runs_max = (rows_max > 1).then_some(BATCH_RUNS_MAX);
-            let strategy = Strategy { runs_max, ..Strategy::default() };
+            let attempts_max = (rows_max > 1).then_some(BATCH_ATTEMPTS_MAX);
+            let strategy = Strategy { attempts_max, ..Strategy::default() };
             let batch = match self.tables.run(strategy, |tx| self.batch(tx, &span, rows_max)).await
             {
                 // Fewer rows meet fewer conflicts, and write fewer rows of indexes.

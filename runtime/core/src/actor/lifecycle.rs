@@ -81,7 +81,7 @@ struct Extras {
     swept_len: usize,
     /// The actor's cancelled tasks that have not stopped yet.
     stopping_tasks: Option<TasksStopped>,
-    /// Set for an actor with a key or a cluster name.
+    /// What an actor with a key or a cluster name passes on to its successor.
     handoff: Option<Arc<Handoff>>,
     slot: Option<LentSlot>,
     /// The tasks, one-shot timers and deferred replies of a member of a unit.
@@ -188,6 +188,7 @@ impl Core {
         self.lifecycle.lock().extras.slot.clone()
     }
 
+    /// Stores the switch with which a kill aborts the actor's task or thread.
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
         let mut lifecycle = self.lifecycle.lock();
         match lifecycle.exit_state {
@@ -317,6 +318,7 @@ pub(crate) struct ExitCleanup {
     /// Whether the actor may have a name or a subscription to node events. If not, the exit can skip those tables,
     /// whose locks all actors share.
     pub(crate) is_listed: bool,
+    /// The node's services that wait for this exit.
     services: Vec<ExitWaiter>,
 }
 

@@ -2,6 +2,8 @@
 //!
 //! [`taken`] chooses the next item, [`gating`] obeys the gate of persistent state, and [`traced`] runs handlers in spans.
 //! [`fairness`] decides when other tasks get to run.
+//!
+//! An *item* is a message or an event (`Info`). The *gate* makes an actor with persistent state wait for its writes.
 
 mod fairness;
 pub(super) mod gating;

@@ -40,7 +40,7 @@ pub(super) fn send_remote<R: Send + 'static>(
     let method = message.identify(peer)?;
     let decode = decode.ok_or_else(|| message.local_only())?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
-    let lane = sender.to(message.actor_type()).for_services(is_apart);
+    let lane = sender.for_receiver_type(message.actor_type()).for_services(is_apart);
     let mut payload = |out: &mut Envelope| message.encode(method.encoding, out);
     send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }

@@ -129,6 +129,18 @@ impl State {
         }
     }
 
+    /// Whether a sender must check for room, instead of relying on the result of the last check.
+    #[inline]
+    pub(super) fn is_room_check_due(&self) -> bool {
+        self.pushed >= self.next_check_at
+    }
+
+    /// Whether `pressure`, which records both, is allocated. It stays allocated after the mailbox has emptied.
+    #[inline]
+    pub(super) fn may_have_waiters_or_remote_bytes(&self) -> bool {
+        self.pressure.is_set()
+    }
+
     /// Records that `count` messages are added to the queue. `count` must be at least 1.
     #[inline]
     pub(super) fn note_pushed(&mut self, count: usize) {
@@ -203,6 +215,17 @@ impl State {
         // A write allocates `pressure`, which a local message does not need.
         if bytes > 0 {
             self.pressure.queue_bytes += bytes;
+        }
+    }
+
+    /// Spreads the queue's bytes evenly over the new batch, so that each handled message frees its share. Call this before
+    /// `taken` is updated.
+    #[inline]
+    pub(super) fn move_queue_bytes_to_batch(&mut self) {
+        // Without `pressure` there are no bytes, and a write would allocate it.
+        if self.pressure.is_set() {
+            self.pressure.batch_bytes_each = self.queue_bytes_each();
+            self.pressure.queue_bytes = 0;
         }
     }
 

@@ -1,5 +1,17 @@
 //! The operations of a mailbox that move messages. They are compiled for each message type, so they leave the rest to
 //! [`AnyMailbox`].
+//!
+//! Senders append to the *queue* under a lock. The actor swaps the whole queue with its empty *batch*, and handles the batch
+//! outside the lock. Three running totals follow the messages: `pushed` into the queue, `taken` into a batch, and `handled`.
+//! The mailbox's length is `pushed - handled`, but local senders recount it only once `pushed` reaches `next_check_at`.
+//!
+//! A *guard* is a condition on a method, whose messages the actor postpones until it holds. A method is *full* when no more
+//! of its messages may be postponed. There is then no room for that method, although there may be for others.
+//!
+//! - `try_push` is the fast path of local senders.
+//! - `push_sized` applies the overflow policy. It is their slow path, and also takes remote messages that must not pause
+//!   their sender, as when the policy drops messages.
+//! - `push_arrived` takes the other remote messages. If they fill the mailbox, the sending node is paused.
 
 use std::future::poll_fn;
 use std::ops::Deref;
@@ -94,7 +106,7 @@ impl<M: Send + 'static> Mailbox<M> {
         }
 
         let is_remote = bytes > 0;
-        if is_remote || state.pushed >= state.next_check_at {
+        if is_remote || state.is_room_check_due() {
             let admission = self.reserve(state, (self.guarded_method_of)(&message), bytes as u64);
             if admission != Admission::Append {
                 return self.push_when_full(locked, message, trace, admission);
@@ -115,7 +127,7 @@ impl<M: Send + 'static> Mailbox<M> {
             Some(locked) => locked,
             None => self.lock_contended(),
         };
-        if locked.state.refuses_messages || locked.state.pushed >= locked.state.next_check_at {
+        if locked.state.refuses_messages || locked.state.is_room_check_due() {
             return Err(message);
         }
 
@@ -161,11 +173,14 @@ impl<M: Send + 'static> Mailbox<M> {
 
     /// Moves messages from another node into the mailbox, even if there is no room. They stay in `messages` if the mailbox
     /// has stopped accepting messages.
+    ///
+    /// The [`Verdict`] says what to do about the sending node: nothing (`Go`), pause it, or close its session for ignoring a pause.
     pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
         let mut locked = self.shared.locked.lock();
         let Locked { state, queue } = &mut *locked;
         let count = messages.len();
         if state.refuses_messages || count == 0 {
+            // Nothing is queued, so there is no reason to pause the sender. The caller refuses what stays in `messages`.
             return Verdict::Go;
         }
 
@@ -197,11 +212,12 @@ impl<M: Send + 'static> Mailbox<M> {
     ) -> Poll<Result<(), SmallReason>> {
         let mut locked = self.shared.locked.lock();
         let Locked { state, queue } = &mut *locked;
-        if state.pressure.is_set() || !matches!(state.stop_request, StopRequest::No) {
+        if state.may_have_waiters_or_remote_bytes()
+            || !matches!(state.stop_request, StopRequest::No)
+        {
             return self.take_slow_path(locked, batch, task);
         }
 
-        // `pressure` holds the sizes of remote messages and the waiting senders, so there are none of either.
         let has_items = !queue.is_empty();
         self.note_taken(state, has_items, task);
         Self::swap_or_shrink(has_items, queue, batch)
@@ -215,7 +231,7 @@ impl<M: Send + 'static> Mailbox<M> {
         poll_fn(move |task| self.poll_take(batch, task).map_err(|reason| reason.to_reason()))
     }
 
-    /// The slow path of [`Mailbox::poll_take`], for a stop request and for senders that may be waiting.
+    /// The slow path of [`Mailbox::poll_take`], which also obeys a stop request, counts remote bytes and wakes senders.
     #[inline(never)]
     fn take_slow_path(
         &self,
@@ -232,10 +248,7 @@ impl<M: Send + 'static> Mailbox<M> {
             return Poll::Ready(Err(reason));
         }
 
-        if state.pressure.is_set() {
-            state.pressure.batch_bytes_each = state.queue_bytes_each();
-            state.pressure.queue_bytes = 0;
-        }
+        state.move_queue_bytes_to_batch();
         self.note_taken(state, has_items, task);
         let has_waiters = !state.pressure.waiting.is_empty();
         let wakeups = if has_waiters { Some(self.take_waiters_for_batch(state)) } else { None };
@@ -289,6 +302,7 @@ impl AnyMailbox {
     #[cold]
     fn reserve(&self, state: &mut State, method: Option<usize>, bytes: u64) -> Admission {
         let is_remote = bytes > 0;
+        // A drain watches mailboxes to learn of new work.
         state.tell_watches(if is_remote { Incoming::Remote } else { Incoming::Local });
 
         let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
@@ -324,7 +338,7 @@ impl AnyMailbox {
         }
     }
 
-    /// Returns how many accepted messages the actor has not begun.
+    /// Marks the mailbox as closed, and returns how many accepted messages the actor has not begun.
     #[inline]
     fn note_closed(&self, state: &mut State) -> u64 {
         state.is_closed = true;

@@ -1,9 +1,12 @@
 //! Sending through a pid: casts, and calls written by hand.
+//!
+//! A remote message travels on a *lane*, an ordered stream to the other node. The sender's [`LaneKey`] selects the lane, so
+//! its messages to one actor stay in order.
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Poll, Waker};
 
 use tokio::task::coop::consume_budget;
 
@@ -111,16 +114,18 @@ pub(crate) fn cast_wait_local(
     mut message: Box<dyn AnyMessage>,
 ) -> BoxFuture<'_, Result<(), CastError>> {
     Box::pin(async move {
-        let called = message.called();
+        let method_label = message.called();
         let pid = cell.core().pid();
         let running_cell = || pid.home().local_cell(pid.serial());
-        let receiver = || match running_cell() {
+        let describe_receiver = || match running_cell() {
             Some(cell) => Callee::Local(cell),
+            // The actor has exited, and `Remote` is the variant that needs only a pid.
             None => Callee::Remote(pid.clone()),
         };
 
         let pushing = pin!(cell.push_when_room(&mut *message));
-        let is_pushed = wait_for_room(pushing, called, receiver, running_cell).await?;
+        let is_pushed =
+            wait_for_room(pushing, method_label, describe_receiver, running_cell).await?;
         if is_pushed { Ok(()) } else { Err(CastError::NoProc) }
     })
 }
@@ -132,32 +137,35 @@ pub(crate) fn cast_wait_remote(
     message: Box<dyn AnyMessage>,
 ) -> BoxFuture<'_, Result<(), CastError>> {
     Box::pin(async move {
-        let called = message.called();
+        let method_label = message.called();
         let sending = pin!(async move {
             loop {
-                let method = message.identify(to.home())?;
-                let lane = LaneKey::of_sender().to(message.actor_type());
-                to.home().ready_on(lane, ReceiverKey::of_actor(to.serial()), method.key).await;
+                let wire_method = message.identify(to.home())?;
+                let lane = LaneKey::of_sender().for_receiver_type(message.actor_type());
+                to.home().ready_on(lane, ReceiverKey::of_actor(to.serial()), wire_method.key).await;
                 match cast_remote(to, &*message) {
                     Err(CastError::Overloaded) => {}
                     sent => return sent,
                 }
             }
         });
-        wait_for_room(sending, called, || Callee::Remote(to.clone()), || None).await?
+
+        let describe_receiver = || Callee::Remote(to.clone());
+        let no_local_receiver = || None;
+        wait_for_room(sending, method_label, describe_receiver, no_local_receiver).await?
     })
 }
 
-/// Awaits `room` for a cast, and records the wait. The closures are called only while `room` is pending:
+/// Awaits `room` for a cast, and records the wait for diagnostics. The closures are called only while `room` is pending:
 /// - `describe_receiver` names the receiver in the record of the wait.
-/// - `full_local_receiver` returns the receiver if it is local and its mailbox is full.
+/// - `local_receiver` returns the local actor for whose mailbox `room` waits, if there is one.
 ///
-/// Fails if the receiver's own task is the one that waits. As for a call, a poll with another waker is not such a wait.
+/// Fails if an actor waits for its own mailbox, because it cannot make room while it waits.
 pub(crate) fn wait_for_room<F: Future + Unpin>(
     mut room: F,
-    method: CalledMethod,
+    method_label: CalledMethod,
     describe_receiver: impl Fn() -> Callee,
-    full_local_receiver: impl Fn() -> Option<Arc<dyn AnyCell>>,
+    local_receiver: impl Fn() -> Option<Arc<dyn AnyCell>>,
 ) -> impl Future<Output = Result<F::Output, CastError>> {
     let mut waiting = Waiting::default();
     poll_fn(move |cx| {
@@ -166,19 +174,27 @@ pub(crate) fn wait_for_room<F: Future + Unpin>(
         }
 
         if current_actor().is_some()
-            && let Some(cell) = full_local_receiver()
-            && let Some(activity) = cell.activity()
-            && activity.is_woken_by(cx.waker())
+            && let Some(cell) = local_receiver()
+            && is_waiting_for_own_mailbox(&*cell, cx.waker())
         {
             cell.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
             return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
         }
 
         waiting.on_pending(WakeBy::Waker(cx.waker()), || {
-            Some((describe_receiver(), Awaited::Room(method)))
+            Some((describe_receiver(), Awaited::Room(method_label)))
         });
         Poll::Pending
     })
+}
+
+/// Whether `waker`, with which a waiting cast is polled, is that of the receiver's own task.
+///
+/// Knowing which actor is running would not be enough. A handler may poll the cast in a `FuturesUnordered`, which has its own
+/// wakers, and then leave it to another task. That is no deadlock.
+#[inline]
+fn is_waiting_for_own_mailbox(receiver: &dyn AnyCell, waker: &Waker) -> bool {
+    receiver.activity().is_some_and(|activity| activity.is_woken_by(waker))
 }
 
 /// Encodes a cast, and queues it for the actor's node.
@@ -192,13 +208,17 @@ pub(crate) fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), 
     }
 
     let to = any.serial();
-    let method = message.identify(any.home())?;
+    let wire_method = message.identify(any.home())?;
     let actor = message.actor_type();
-    let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
+    let options = SendOptions::cast_to(actor, LaneKey::of_sender().for_receiver_type(actor));
     let header = |method| Header::Cast { to, method };
-    any.home().send_method(options, ReceiverKey::of_actor(to), method, header, &mut |out| {
-        message.encode(method.encoding, out)
-    })?;
+    any.home().send_method(
+        options,
+        ReceiverKey::of_actor(to),
+        wire_method,
+        header,
+        &mut |out| message.encode(wire_method.encoding, out),
+    )?;
     Ok(())
 }
 
@@ -210,6 +230,8 @@ pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<()
     }
 }
 
+/// Reports `Overloaded` as a problem of the node, and returns the error unchanged.
+///
 /// The error is passed by value, so that a successful cast copies no result.
 #[cold]
 #[inline(never)]

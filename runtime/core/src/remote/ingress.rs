@@ -1,4 +1,7 @@
 //! The receiving side of the transport interface: sessions and envelopes from other nodes.
+//!
+//! A method's *key* identifies it on the wire. Its *check* is a second fingerprint, over all fields of its arguments and reply,
+//! which detects builds whose types differ. A `Cast` is any encoded method with its arguments, so it is also the body of a call.
 
 mod signals;
 mod spawns;
@@ -85,8 +88,8 @@ impl Ingress {
         self.encoded(&self.node.types().schemas())
     }
 
-    /// Like [`Ingress::greeting`], for a peer that is known to read checks, which is any peer that speaks version 8 of
-    /// the session protocol. If both nodes send this greeting, they compare all fields of their messages.
+    /// Like [`Ingress::greeting`], but adds each method's *check*, a fingerprint of all fields of its types. The peer must
+    /// speak version 8 of the session protocol. If both nodes send this greeting, they compare all fields of their messages.
     #[must_use]
     pub fn greeting_with_checks(&self) -> Vec<u8> {
         let types = self.node.types();
@@ -240,8 +243,8 @@ impl SessionIngress {
                 self.on_casts(ReceiverKey::of_name(&to), self.named(&to).as_ref(), &cast);
             }
             Header::Call { to, method, call, deadline_ms } => {
-                let cast = Cast { key: self.method(method)?, check, payload: tail };
-                self.on_call(to, cast, call, deadline_ms);
+                let body = Cast { key: self.method(method)?, check, payload: tail };
+                self.on_call(to, body, call, deadline_ms);
             }
             Header::RoutedCast { to, method, back } => {
                 let cast = Cast { key: self.method(method)?, check, payload: tail };
@@ -310,6 +313,7 @@ impl SessionIngress {
         Ok(())
     }
 
+    /// Tells a local supervisor not to restart its remote child, which is being drained.
     fn on_drained(&self, child: u64, parent: u64) {
         report_drained(&self.node.own_pid(parent), self.remote_pid(child));
     }
@@ -319,6 +323,7 @@ impl SessionIngress {
         self.peer.sources.close(call);
     }
 
+    /// Handles a reader's request for more items of a streamed reply.
     fn on_pull(&self, stream: CallRef, call: CallRef) {
         self.peer.on_pull(stream, call, || CallError::NoConnection(self.node.name().clone()));
     }
@@ -335,16 +340,17 @@ impl SessionIngress {
         self.node.on_parent_exited(&self.remote_pid(serial), &reason.bounded(), call);
     }
 
+    /// Delivers a call, and applies backpressure to the peer if needed. Refuses the call if the actor is gone or takes no calls.
     #[inline]
-    pub(super) fn on_call(&self, to: u64, cast: Cast<'_>, call: CallRef, deadline_ms: u32) {
+    pub(super) fn on_call(&self, to: u64, body: Cast<'_>, call: CallRef, deadline_ms: u32) {
         let cell = match self.node.cell(to) {
             Some(cell) if self.node.accepts_calls(&cell) => cell,
             Some(_) | None => return self.node.refuse_call(&self.peer, to, call),
         };
 
         let time_left = Duration::from_millis(deadline_ms.into());
-        let back = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
-        let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), cast, back);
+        let reply_to = RemoteCall::new(Arc::clone(&self.peer), call, Arc::clone(&cell), time_left);
+        let verdict = cell.deliver_call(self.source(), ReceiverKey::of_actor(to), body, reply_to);
         self.peer.on_verdict(&self.node, &*cell, verdict);
     }
 
@@ -361,6 +367,7 @@ impl SessionIngress {
         }
     }
 
+    /// Resolves a header's reference to a method into that method's key.
     #[inline]
     pub(super) fn method(&self, method: MethodRef) -> Result<MethodKey, ProtocolViolation> {
         let key = self.node.types().method(method);

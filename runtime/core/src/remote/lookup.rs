@@ -105,17 +105,18 @@ fn cast_named_remote(
     let header = |method| Header::CastNamed { to, method };
     let sent = match purpose {
         Purpose::Message => {
-            let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
+            let options =
+                SendOptions::cast_to(actor, LaneKey::of_sender().for_receiver_type(actor));
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         Purpose::Relay => {
-            let lane = LaneKey::of_sender().to(actor);
+            let lane = LaneKey::of_sender().for_receiver_type(actor);
             let options = SendOptions { is_cast: true, ..SendOptions::cast_to(actor, lane) };
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
         Purpose::Background(urgency) => peer.send_background(
-            LaneKey::of_service(name).to(actor),
+            LaneKey::of_service(name).for_receiver_type(actor),
             urgency,
             name,
             method,

@@ -29,7 +29,9 @@ impl On {
     /// # Cancel safety
     /// The future can be dropped at any time, because the lookup changes nothing.
     pub async fn named<A: Actor>(&self, name: &str) -> Result<Pid<A>, CallError> {
-        let found = self.whereis_by(name, LaneKey::of_sender().to(ActorType::of::<A>())).await?;
+        let found = self
+            .whereis_by(name, LaneKey::of_sender().for_receiver_type(ActorType::of::<A>()))
+            .await?;
         found.map(|pid| self.node.pid(&pid)).ok_or(CallError::NoProc)
     }
 }
@@ -70,7 +72,7 @@ impl Node {
             let target = target.clone();
             Box::pin(async move {
                 let asked = async {
-                    let lane = LaneKey::of_sender().to(ActorType::of::<A>());
+                    let lane = LaneKey::of_sender().for_receiver_type(ActorType::of::<A>());
                     let found = lookup::whereis(self, &target, name, lane).await?;
                     let pid = self.pid::<A>(&found.ok_or(CallError::NoProc)?);
                     let left = deadline.saturating_duration_since(Instant::now());

@@ -109,9 +109,9 @@ impl LaneKey {
         if is_wanted { Self(FOR_SERVICES | self.0) } else { self }
     }
 
-    /// The key of this sender for its messages to an actor of this type.
+    /// The key of this sender for its messages to an actor of this type. Actors on the service thread have a separate lane.
     #[inline]
-    pub(crate) const fn to(self, actor: &ActorType) -> Self {
+    pub(crate) const fn for_receiver_type(self, actor: &ActorType) -> Self {
         self.for_services(actor.on_service_thread)
     }
 

@@ -129,7 +129,7 @@ impl Pool {
             return None;
         }
 
-        let lane = LaneKey::of_sender().to(router.context.actor);
+        let lane = LaneKey::of_sender().for_receiver_type(router.context.actor);
         match self.offer(router, message, lane, None)?.sent {
             Err(Unsent::Closed) => None,
             other => Some(other),

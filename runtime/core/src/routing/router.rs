@@ -9,7 +9,7 @@
 //! 2. Otherwise the sender queues the cast (`queue`). A task, the *driver*, locates an instance, binds to it, and sends the cast.
 //! 3. If the instance's mailbox has closed, the cast returns to the router, and waits for the next instance.
 //!
-//! The path of a caller is in `lookup`.
+//! A cast that the router gives up on is reported as a *dead letter*. The path of a caller is in `lookup`.
 
 mod cast;
 mod instance;

@@ -101,7 +101,7 @@ impl SpawnState {
     /// Returns the state in which to wait for a local child, if the spawner must wait even when `init` completes
     /// immediately.
     fn waiting(node: &Node, spawn_reply: &mut SpawnReply, on_thread: bool) -> Option<Self> {
-        if on_thread || spawn_reply.options.apart {
+        if on_thread || spawn_reply.options.init_in_own_task {
             let receiver = spawn_reply.defer()?;
             Some(Self::Apart(node.timeout(spawn_reply.options.answer_timeout(), receiver)))
         } else if coop::has_budget_remaining() {

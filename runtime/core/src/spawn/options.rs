@@ -30,7 +30,7 @@ pub(crate) struct Options {
     pub(crate) names: SpawnNames,
     pub(crate) timeout: Duration,
     /// Whether `init` runs in its own task from the start, so that the spawner's timeout works even if `init` blocks.
-    pub(crate) apart: bool,
+    pub(crate) init_in_own_task: bool,
     pub(crate) capacity: Option<usize>,
     /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
     pub(crate) supervised: bool,
@@ -67,7 +67,7 @@ impl Unset for Options {
         monitor: None,
         names: SpawnNames { local: None, cluster: None, groups: Vec::new() },
         timeout: SPAWN_TIMEOUT_DEFAULT,
-        apart: false,
+        init_in_own_task: false,
         capacity: None,
         supervised: false,
         restart: Restart::Permanent,

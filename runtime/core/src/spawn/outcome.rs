@@ -95,7 +95,7 @@ impl SpawnReply {
 
     /// Whether the spawner waits on this node, so that `init` may begin in its task.
     pub(crate) fn is_awaited(&self) -> bool {
-        matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.apart
+        matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.init_in_own_task
     }
 
     /// Whether a success needs no further step, because the spawner is still on the stack and has set no option.
@@ -328,14 +328,14 @@ mod tests {
     /// Goal: an unlink that reaches the child just before the parent gets its half of the link leaves neither half behind.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_link_that_is_removed_during_the_spawn_is_gone_on_both_sides() {
-        for is_apart in [false, true] {
+        for in_own_task in [false, true] {
             let node = node();
             let parent: AnyPid = node.spawn::<Empty>(()).await.unwrap().into();
             let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
             let init = Arc::new(Barrier::new(2));
             let spawn =
                 node.spawn::<Paced>(Arc::clone(&init)).child_of(&parent).name("child").linked();
-            let spawn = if is_apart { spawn.timeout(DEADLINE) } else { spawn };
+            let spawn = if in_own_task { spawn.timeout(DEADLINE) } else { spawn };
             let spawned = tokio::spawn(spawn.monitored().into_future());
             init.wait();
             // The start blocks on this lock, after the child's half of the monitor is installed.
@@ -358,7 +358,7 @@ mod tests {
             });
             let (child, _) = spawned.unwrap().await.unwrap().unwrap();
             let is_linked = cell(&parent).core().with_bonds(|bonds| bonds.is_linked(child.any()));
-            assert!(!is_linked.unwrap(), "apart: {is_apart}");
+            assert!(!is_linked.unwrap(), "in its own task: {in_own_task}");
         }
     }
 

@@ -427,7 +427,7 @@ impl ChildSpec {
             shutdown: Some(self.shutdown),
             names,
             timeout,
-            apart: true,
+            init_in_own_task: true,
             slot,
             awaited: self.awaited.clone(),
             ..Options::default()

@@ -1,9 +1,20 @@
 //! The driver of `proto::supervision`: it passes inputs to the state machine, and performs the outputs.
 //!
-//! The driver also keeps three claims for each child in step with the state machine:
-//! - A *reservation* holds an address of a child that is running or is going to start.
+//! It works with these fields of [`Supervisor`]:
+//! - `state`, the main state machine, decides which children start and stop.
+//! - `stops` enforces the shutdown times of stopping children.
+//! - `election` decides when a *standby*, a singleton that waits for its cluster name, may start.
+//! - `reports` queues news of starts, stops and names. Unlike the mailbox, it is also read in `init` and `terminate`.
+//! - `branch` is the data that the supervisor shares with the actors above and below it.
+//!
+//! The driver also keeps three claims for each child in step with `state`:
+//! - A *reservation* holds an address of a child that is running or is going to start. The reservations of an exited
+//!   supervisor below are *inherited*: this supervisor holds them until its child has restarted.
 //! - An *assignment* counts a child towards the node on which it was placed.
 //! - A *candidacy* enters this supervisor in the election of who runs a singleton.
+//!
+//! A singleton has *finished* if it has exited by itself and is not to be restarted, so no standby may take over.
+//! A *unit* is an actor with the children that it has started with `Cx::child`, and their descendants. It drains as a whole.
 
 use std::fmt;
 
@@ -41,11 +52,14 @@ pub(super) fn record_in_journal(
 }
 
 impl Supervisor {
+    /// Returns the rules by which the state machine treats a child.
     pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
+        // Such a child is accepted even if its first start fails. A pid that no actor has identifies it until it runs.
         let pending_pid = if spec.may_start_pending { Some(cx.node().unused_pid()) } else { None };
         ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
     }
 
+    /// Stores the spec of a new child, and returns its key. In a unit, also shares its addresses and shutdown time.
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
         if self.may_be_in_unit {
@@ -63,6 +77,7 @@ impl Supervisor {
         self.records.get(&key).map(|record| record.spec.id.as_str())
     }
 
+    /// Passes a request to the state machine, and keeps `pending_reply` until the answer is output.
     pub(super) fn submit_request(
         &mut self,
         request: Request,
@@ -120,10 +135,11 @@ impl Supervisor {
             self.update_reservations(key, cx.node());
         }
 
-        self.reports.set_started_urgent(!self.can_defer_start_report());
+        self.reports.set_started_urgent(self.is_start_report_urgent());
     }
 
     /// Records for the supervisor's unit when the current backoff ends, unless a child is starting.
+    /// A drain uses this to tell whether the restart comes soon enough to wait for.
     fn publish_backoff_end(&self) {
         if !self.may_be_in_unit {
             return;
@@ -134,11 +150,12 @@ impl Supervisor {
         *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
     }
 
-    /// Whether nothing depends on the success of the start in progress, so that its report need not wake the supervisor.
-    fn can_defer_start_report(&self) -> bool {
-        let Some(key) = self.state.deferrable_start() else { return false };
-        !self.affects_election(key)
-            && !self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
+    /// Whether a successful start must wake the supervisor: to continue its work, to update an election, or to release
+    /// inherited reservations.
+    fn is_start_report_urgent(&self) -> bool {
+        let Some(key) = self.state.deferrable_start() else { return true };
+        self.affects_election(key)
+            || self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
     }
 
     /// Handles all queued reports.
@@ -176,8 +193,10 @@ impl Supervisor {
         }
     }
 
+    /// Waits for a report or the next deadline, and handles whatever is ready.
     async fn wait(&mut self, cx: &Cx<Self>) {
         match self.deadline() {
+            // There is nothing to wait for, but the caller's loop must let other tasks run between batches of work.
             Some(_) if self.is_due() => tokio::task::yield_now().await,
             Some(at) => drop(tokio::time::timeout_at(at, self.reports.wait()).await),
             None => self.reports.wait().await,
@@ -241,8 +260,10 @@ impl Supervisor {
     }
 
     /// Releases everything that the supervisor holds for a child that has been removed.
+    ///
+    /// The exception is the candidacy of a finished singleton, which announces the finish to the standbys. For an initial
+    /// child, it stays. For a child that was added later, it stays only until all candidates know of the finish.
     fn forget_child(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        // The candidacy of a finished singleton stays, because it announces the finish to the standbys.
         if !self.has_finished(key) {
             self.withdraw_candidacy(key);
         }
@@ -254,6 +275,8 @@ impl Supervisor {
             self.cancel_reservations(key, &mut record);
             record.discard(cx.pid().any());
         }
+
+        // This comes last, because it applies only to a child whose record is gone.
         self.withdraw_candidacy_if_finish_is_known(key, cx.node());
     }
 
@@ -263,6 +286,7 @@ impl Supervisor {
         let supervisor = cx.pid();
         if cause == ExitCause::Intensity {
             self.branch.note_given_up();
+            // The supervisor has exceeded its restart limit. Its parent must not mistake the `Shutdown` for a finish.
             if let Some(cell) = cx.node().cell_of(supervisor.any()) {
                 report_interrupted(cell.core());
             }

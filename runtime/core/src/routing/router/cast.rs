@@ -169,7 +169,7 @@ impl Router {
             return None;
         }
 
-        let lane = LaneKey::of_sender().to(self.context.actor);
+        let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         match self.send(route, &bound.instance, message, lane, None) {
             Err(Unsent::Closed) => {
                 self.unbind(bound.instance.pid());

@@ -46,7 +46,8 @@ impl Router {
         }
 
         let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
-        let metadata = self.metadata(LaneKey::of_sender().to(self.context.actor), bytes);
+        let metadata =
+            self.metadata(LaneKey::of_sender().for_receiver_type(self.context.actor), bytes);
 
         let mut route = self.route.lock();
         // Check under the lock, so that a shutdown finds every cast that was accepted.
