@@ -64,7 +64,7 @@ pub use states::{SavedRows, SavedStates, StateHosts};
 /// before its next message. Calls that it has not begun fail with `NoProc`, so a `Ref` sends them to the successor, and
 /// casts that it has not begun are passed on to the successor.
 ///
-/// Most programs should use [durable actors](durable) instead, which need none of these methods. Use this trait if handlers must
+/// Most programs should use [durable actors](crate::durable) instead, which need none of these methods. Use this trait if handlers must
 /// be `async`, or must write rows of tables.
 ///
 /// There are three ways to write the state. [`persist`](SaveState::persist) lets the actor continue, and holds its replies

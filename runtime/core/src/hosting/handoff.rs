@@ -94,7 +94,7 @@ struct Inherited {
     casts: u64,
     taken_casts: u64,
     history: CrashHistory,
-    /// The [`SessionLost`] markers that are still among the actor's messages.
+    /// The `SessionLost` markers that are still among the actor's messages.
     lost_sessions: BusyCount,
 }
 
