@@ -1,4 +1,4 @@
-use starlings::prelude::*;
+use starlings_runtime::actor;
 
 #[actor(name = "chat.member")]
 trait Member {}
