@@ -216,7 +216,7 @@ impl Session {
     }
 
     /// Sends the goodbye of the bulk lane, if it is due and all long messages are written.
-    fn finish_bulk(&self, lane: &Lane) {
+    fn send_goodbye_if_due(&self, lane: &Lane) {
         let mut goodbye = self.goodbye.lock();
         if goodbye.is_some() && self.bulk.is_written() {
             lane.finish(goodbye.take().as_deref());
