@@ -106,6 +106,7 @@ mod row_store;
 mod sending;
 mod serving;
 mod stored;
+mod submit;
 mod sweep;
 mod turn;
 mod upkeep;

@@ -36,10 +36,10 @@ pub(crate) struct Book {
     /// The outbox and the request IDs, if the store has the format of 0.1.4.
     pub(super) ledger: Ledger,
     /// The state as of the latest commit, or `None` while the actor has its initial state and that is not stored.
-    pub(super) state: Option<Encoded>,
+    pub(super) committed_state: Option<Encoded>,
     /// The state that `init` has returned.
     pub(super) initial_state: Encoded,
-    /// The fields in `state` that this build does not know.
+    /// The fields in `committed_state` that this build does not know.
     pub(super) unknown: Option<Box<UnknownFields>>,
     pub(super) releases: RecentReleases,
     /// Whether the ledger has changes that are in no commit.
@@ -108,7 +108,7 @@ impl Receipt {
 pub(super) struct Staged {
     pub(super) sends: Vec<(Address, Message)>,
     /// The changes of jobs and reminders.
-    pub(super) changes: Vec<Change>,
+    pub(super) job_changes: Vec<Change>,
     pub(super) changes_bytes: usize,
     /// Whether it has called `clear_state`.
     pub(super) clears_state: bool,
@@ -123,7 +123,7 @@ pub(super) struct Staged {
 impl Book {
     /// The state to which a rollback returns.
     pub(super) fn current(&self) -> &Encoded {
-        self.state.as_ref().unwrap_or(&self.initial_state)
+        self.committed_state.as_ref().unwrap_or(&self.initial_state)
     }
 
     pub(super) fn state_bytes(&self) -> usize {
@@ -139,7 +139,7 @@ impl Book {
     /// Encodes the value for a write, which stands for all commits so far.
     pub(crate) fn encode(&mut self) -> StateWrite {
         let ledger = self.encode_ledger();
-        if let Some(value) = join(self.state.as_ref(), &ledger) {
+        if let Some(value) = join(self.committed_state.as_ref(), &ledger) {
             return StateWrite::Save(value);
         }
 

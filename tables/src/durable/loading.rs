@@ -49,8 +49,14 @@ pub async fn load<A: Durable>(initial_state: A, cx: &mut Cx<A>) -> Result<A, Exi
     };
 
     let resume = Some(resume_of(cx, &instance));
-    *instance.state.lock().book() =
-        Book { state, initial_state, unknown, resume, receivers: A::RECEIVERS, ..Book::default() };
+    *instance.state.lock().book() = Book {
+        committed_state: state,
+        initial_state,
+        unknown,
+        resume,
+        receivers: A::RECEIVERS,
+        ..Book::default()
+    };
     let retention = Duration::from_secs(A::IDEMPOTENCY_SECS);
     let started = Box::pin(instance.start(old, Receiver::of::<A>(), retention)).await;
     instance.state.lock().note_error(started.as_ref().err());

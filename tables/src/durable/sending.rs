@@ -13,7 +13,8 @@ use super::ledger::{Address, Answer};
 use super::stored::{
     Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
 };
-use super::turn::{Update, call_error, in_handler};
+use super::submit::Update;
+use super::turn::{call_error, in_handler};
 use super::waking::wake;
 use super::wire::Message;
 use crate::proto::keys::bytes_of;

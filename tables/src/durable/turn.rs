@@ -5,8 +5,8 @@
 //! 3. Commit or roll back: all of it goes to the writer, or the actor returns to the state of its latest commit.
 //! 4. Release effects: replies, tasks and events proceed once the commit is stored.
 //!
-//! The *writer* stores an instance's commits in the background, and collects new turns in its *open commit*. The *gate* holds
-//! effects back until their commit is stored. A *reminder* is a stored job that calls the actor, and is retried until it is ended.
+//! The *writer* stores an instance's commits in the background, and gets them through the module `submit`. The *gate* holds
+//! effects back until their commit is stored.
 //!
 //! The *receipt* says which message was handled. It is stored for a durable send or an idempotent call, so that a duplicate
 //! has no effect. The *book* is the instance's data in memory, which includes the committed state and what is staged.
@@ -30,26 +30,13 @@ use starlings_runtime::service::{holds_effects, refuse_commit};
 use starlings_runtime::{CallError, Cx, ExitReason, report_error};
 
 use super::Durable;
-use super::in_memory::{CHANGES_BYTES_MAX, Receipt, Staged};
+use super::in_memory::{Receipt, Staged};
 use crate::error::TableError;
 use crate::state::commit::{Casts, Change};
-use crate::state::instance::{Instance, State};
-use crate::transaction::{Encoded, Tx};
+use crate::state::instance::Instance;
+use crate::transaction::Tx;
 
 const LOG_TARGET: &str = "starlings_tables::saved::durable::turn";
-
-/// What a turn commits, besides its messages and its receipt.
-pub(super) struct Update {
-    /// The state, if it has changed.
-    pub(super) encoded: Option<Encoded>,
-    /// Whether the handler has called `clear_state`.
-    pub(super) clears_state: bool,
-    /// Whether the handler has sent a message or changed a job.
-    has_output: bool,
-    /// The changes of jobs and reminders.
-    changes: Vec<Change>,
-    pub(super) changes_bytes: usize,
-}
 
 /// How a turn has ended.
 enum Outcome {
@@ -87,7 +74,7 @@ pub fn end_turn<A: Durable>(
     let has_caller = !matches!(handler_result, Ok(Receipt::Cast));
     let refusal = effects.refusal.take();
 
-    match decide_outcome(&instance, actor, may_change, staged, refusal, handler_result) {
+    match submit_turn(&instance, actor, may_change, staged, refusal, handler_result) {
         Outcome::Submitted => {
             if clears_state {
                 // The commit deletes the stored state, but `actor` still has its old fields. This resets it to its initial state.
@@ -122,7 +109,7 @@ pub fn end_turn<A: Durable>(
 /// Passes the writer all of a turn, only its receipt if it is declined, or nothing if it has failed.
 ///
 /// `refusal` is the reason why an operation within the handler, such as `cx.send`, has failed.
-fn decide_outcome<A: Durable>(
+fn submit_turn<A: Durable>(
     instance: &Arc<Instance>,
     actor: &A,
     may_change: bool,
@@ -181,19 +168,6 @@ fn encode_and_submit<A: Durable>(
     Ok(())
 }
 
-/// Whether a turn has anything to store.
-fn needs_commit(changes_state: bool, staged: &Staged, receipt: &Receipt) -> bool {
-    // A reminder may make several calls, and `reminder_change` records it as delivered. That alone needs no commit, because the
-    // call may be a query before the real work. After an effect, such as a task, it does: a retry would repeat the effect.
-    let must_end_reminder = staged.has_effects && staged.reminder_change.is_some();
-    changes_state || has_output(staged) || receipt.must_be_stored() || must_end_reminder
-}
-
-/// Whether the handler has sent a message or changed a job.
-fn has_output(staged: &Staged) -> bool {
-    !staged.sends.is_empty() || !staged.changes.is_empty()
-}
-
 /// Replaces the actor by the state of its latest commit. After `clear_state`, that is its initial state.
 fn restore_committed_state<A: Durable>(instance: &Instance, actor: &mut A, cx: &Cx<A>) {
     let (bytes, form) = instance.state.lock().book().current().clone();
@@ -215,80 +189,7 @@ pub(super) fn call_error(error: TableError) -> CallError {
     }
 }
 
-impl State {
-    /// Adds a turn to the writer's open commit.
-    pub(super) fn add_turn(&mut self, update: Update) {
-        let book = self.book();
-        if update.clears_state {
-            book.state = None;
-        } else if let Some(encoded) = update.encoded {
-            book.state = Some(encoded);
-        } else if book.state.is_none() && update.has_output {
-            // Messages and jobs may depend on the initial state, which `init` need not return again.
-            book.state = Some(book.initial_state.clone());
-        }
-
-        self.request_commit(update.changes, update.changes_bytes);
-        self.count_cast();
-    }
-
-    /// Marks the open commit as needing a write, even if `changes` is empty, and adds `changes` to it.
-    ///
-    /// `bytes` is the size of the changes, and of any rows that the caller adds. The total restarts whenever the writer has
-    /// caught up. While it is at least [`CHANGES_BYTES_MAX`], the actor waits for the writer.
-    pub(super) fn request_commit(&mut self, changes: Vec<Change>, bytes: usize) {
-        if self.is_all_stored() {
-            self.book().changes_bytes = 0;
-        }
-        self.book().changes_bytes += bytes;
-        self.add_persisted(None, changes);
-    }
-}
-
 impl Instance {
-    /// Passes a turn to the writer, unless it has nothing to store. `encoded` is the state, unless the handler cannot have changed it.
-    ///
-    /// The store's format decides where messages and receipts go. With *embedded storage*, they are part of the record that holds
-    /// the actor's state. With *row storage*, they are separate rows.
-    pub(super) fn submit_to_writer(
-        self: &Arc<Self>,
-        mut encoded: Option<Encoded>,
-        staged: Staged,
-        receipt: Receipt,
-    ) -> Result<(), CallError> {
-        let mut state = self.state.lock();
-        let book = state.book();
-        if encoded.as_ref() == Some(book.current()) {
-            encoded = None;
-        }
-        let changes_state = encoded.is_some() || (staged.clears_state && book.state.is_some());
-        drop(state);
-
-        if !needs_commit(changes_state, &staged, &receipt) {
-            return Ok(());
-        }
-
-        let has_output = has_output(&staged);
-        let Staged { sends, mut changes, changes_bytes, clears_state, reminder_change, .. } =
-            staged;
-        if changes_bytes > CHANGES_BYTES_MAX {
-            return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
-        }
-
-        let is_reminder = reminder_change.is_some();
-        changes.extend(reminder_change);
-        let update = Update { encoded, clears_state, has_output, changes, changes_bytes };
-        let Some(row_storage) = self.row_storage() else {
-            return self.commit_embedded(update, sends, receipt);
-        };
-
-        // Only calls from outside are refused. If stored messages waited for room, two full inboxes could block each other.
-        if receipt.is_call() && !is_reminder {
-            self.check_backlogs(&row_storage, &sends)?;
-        }
-        self.commit_rows(&row_storage, update, sends, receipt)
-    }
-
     /// Reports a rollback as a problem of the node. If the turn has handled a cast, counts that cast as lost.
     fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
         let is_full = *error == CallError::Overloaded;
@@ -338,6 +239,6 @@ pub fn add_change<A: Durable>(
 
     let mut state = instance.state.lock();
     let staged = &mut state.book().staged;
-    staged.changes.push(Change::without_caller(Box::new(change)));
+    staged.job_changes.push(Change::without_caller(Box::new(change)));
     staged.changes_bytes += bytes;
 }

@@ -42,7 +42,10 @@ impl<'a> Contention<'a> {
     ///
     /// One conflict is no reason to queue. When a row changes once, as a table's metadata row does, a whole burst of
     /// writes is refused, and all of them can run again at the same time.
-    pub(super) fn note_stale_read(&mut self, subject: Contested) -> Option<Contested> {
+    pub(super) fn note_stale_read_and_pick_queue(
+        &mut self,
+        subject: Contested,
+    ) -> Option<Contested> {
         self.is_starving = self.last_loss.is_some() && !subject.is_catalog_row();
         self.last_loss = Some(subject.clone());
 

@@ -4,10 +4,17 @@
 //!
 //! A node without a replica (a *guest*) reads an *excerpt*: those rows of a snapshot that it has fetched from the leader. If the
 //! closure reads a row outside the excerpt, the guest fetches that row and calls the closure again, within the same attempt.
+//!
+//! Writes usually commit in two steps: `call_and_submit` encodes them, and `finish_commit` sends them to the leader. A
+//! *standalone* node shares its tables with no other node and keeps them only in memory, so it can usually commit within
+//! `call_and_submit`. `finish_commit` then only handles the result.
+
+mod fetching;
 
 use bytes::Bytes;
 use postcard::ser_flavors::Size;
 
+use self::fetching::FetchOutcome;
 use super::contention::Contention;
 use super::row_queue::{Contested, Priority};
 use super::{TRANSACTION_BYTES_MAX, Tx};
@@ -24,9 +31,6 @@ use crate::transaction::read_set::ReadSet;
 /// does not advance while the closure runs.
 const ATTEMPTS_MAX: u32 = 4096;
 
-/// The maximum number of fetches of one attempt on a guest.
-const FETCHES_MAX: usize = 10_000;
-
 impl Tables {
     /// Calls `body` until an attempt succeeds, or fails with an error that is not retried.
     pub(crate) async fn run<T>(
@@ -38,7 +42,7 @@ impl Tables {
         let mut source = self.source(&state.rows_to_fetch).await?;
         loop {
             let mut value = None;
-            let outcome = state.call_closure(source, &mut |tx| {
+            let outcome = state.call_and_submit(source, &mut |tx| {
                 value = Some(body(tx)?);
                 Ok(())
             })?;
@@ -137,7 +141,8 @@ impl Tables {
 
         // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
         // counts as stale.
-        let is_comparable = coverage.is_none() && rows_to_fetch.is_empty();
+        let has_replica = coverage.is_none();
+        let is_comparable = has_replica && rows_to_fetch.is_empty();
         Ok(is_comparable && basis.first_stale(&view).is_none())
     }
 }
@@ -168,7 +173,7 @@ enum CallOutcome {
     Busy(Contested),
     /// The attempt could commit, but would force a transaction with priority to retry, so it waits.
     MustYield(Priority),
-    /// The closure has succeeded and has writes to commit.
+    /// The closure has succeeded and has writes, which a standalone node may have committed already.
     Writes(Submission, SnapshotReads),
     /// The closure has failed or written nothing. The result stands if what it has read is not stale.
     Reads(Result<(), TableError>, SnapshotReads),
@@ -184,16 +189,6 @@ enum Step {
     Restart { refused: Option<SnapshotReads> },
 }
 
-/// The result of fetching the rows that the closure has missed.
-enum FetchOutcome {
-    /// The rows that were fetched before, together with the missed ones.
-    Extended(Source),
-    /// The snapshot from which the excerpt came is unavailable.
-    SnapshotExpired,
-    /// The excerpt is too large, but includes the reads of earlier attempts. A new attempt without those may fit.
-    TooLargeWithEarlierReads,
-}
-
 /// How far the writes of an attempt have got.
 enum Submission {
     /// The writes have yet to be sent to the leader.
@@ -205,7 +200,9 @@ enum Submission {
 /// What an attempt has read, and from which snapshot.
 struct SnapshotReads {
     reads: ReadSet,
+    /// The Raft group from which the snapshot came. Log indexes of different groups cannot be compared.
     group: Group,
+    /// The index of the last log entry that the snapshot includes.
     index: u64,
 }
 
@@ -244,8 +241,11 @@ impl<'a> RetryState<'a> {
         })
     }
 
-    /// Calls the closure once. Consumes `source`, because a snapshot must not be kept while the transaction waits for others.
-    fn call_closure(
+    /// Calls the closure once, and submits its writes unless the attempt must fetch or wait first. On a standalone node, this
+    /// may commit them.
+    ///
+    /// Consumes `source`, because a snapshot must not be kept while the transaction waits for others.
+    fn call_and_submit(
         &mut self,
         source: Source,
         body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
@@ -285,7 +285,7 @@ impl<'a> RetryState<'a> {
                 Box::pin(priority.wait_until_over()).await;
                 Ok(Step::Restart { refused: None })
             }
-            CallOutcome::Writes(submission, basis) => self.commit_writes(submission, basis).await,
+            CallOutcome::Writes(submission, basis) => self.finish_commit(submission, basis).await,
             CallOutcome::Reads(result, basis) => {
                 if self.validate_reads(&basis).await? {
                     result?;
@@ -298,7 +298,7 @@ impl<'a> RetryState<'a> {
     }
 
     /// Sends the writes to the leader if they are unsent. Returns `Done`, or `Restart` after a conflict.
-    async fn commit_writes(
+    async fn finish_commit(
         &mut self,
         submission: Submission,
         basis: SnapshotReads,
@@ -348,7 +348,8 @@ impl<'a> RetryState<'a> {
         let tables = self.contention.tables;
         let mut source = tables.source(&self.rows_to_fetch).await?;
         if let Some(contested_row) = refused.and_then(|basis| basis.first_stale(&source.view))
-            && let Some(contested_row) = self.contention.note_stale_read(contested_row)
+            && let Some(contested_row) =
+                self.contention.note_stale_read_and_pick_queue(contested_row)
         {
             drop(source);
             self.contention.wait_in_queue(contested_row).await?;
@@ -358,37 +359,6 @@ impl<'a> RetryState<'a> {
         self.has_earlier_reads = !self.rows_to_fetch.is_empty();
         self.fetches = 0;
         Ok(source)
-    }
-
-    /// Adds the rows that the closure has missed to `excerpt`, and remembers them so that later attempts fetch them in advance.
-    async fn fetch(&mut self, excerpt: Source, missed: Wanted) -> Result<FetchOutcome, TableError> {
-        self.fetches += 1;
-        if self.fetches >= FETCHES_MAX {
-            return Err(TableError::TooLarge {
-                what: counted::FETCHES,
-                size: FETCHES_MAX + 1,
-                size_max: FETCHES_MAX,
-            });
-        }
-
-        self.rows_to_fetch.extend(missed.clone());
-        let fetched = if excerpt.is_fetched() {
-            self.contention.tables.fetch_more(excerpt, &missed).await
-        } else {
-            // The first fetch chooses the snapshot.
-            drop(excerpt);
-            self.contention.tables.source(&self.rows_to_fetch).await.map(Some)
-        };
-
-        match fetched {
-            Ok(Some(source)) => Ok(FetchOutcome::Extended(source)),
-            Ok(None) => Ok(FetchOutcome::SnapshotExpired),
-            Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
-                self.rows_to_fetch = Wanted::default();
-                Ok(FetchOutcome::TooLargeWithEarlierReads)
-            }
-            Err(error) => Err(error),
-        }
     }
 }
 

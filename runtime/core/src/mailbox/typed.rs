@@ -4,14 +4,26 @@
 //! Senders append to the *queue* under a lock. The actor swaps the whole queue with its empty *batch*, and handles the batch
 //! outside the lock. Three running totals follow the messages: `pushed` into the queue, `taken` into a batch, and `handled`.
 //! The mailbox's length is `pushed - handled`, but local senders recount it only once `pushed` reaches `next_check_at`.
+//! Besides the capacity, which counts messages, `REMOTE_BYTES_MAX` limits the encoded size of those from other nodes.
+//!
+//! Within a batch, the actor checks for a stop request and for waiting senders only once `handled` reaches `attention_at`.
+//! That is `u64::MAX` while there is nothing to attend to.
 //!
 //! A *guard* is a condition on a method, whose messages the actor postpones until it holds. A method is *full* when no more
 //! of its messages may be postponed. There is then no room for that method, although there may be for others.
 //!
+//! There are three ways to push a message:
 //! - `try_push` is the fast path of local senders.
-//! - `push_sized` applies the overflow policy. It is their slow path, and also takes remote messages that must not pause
-//!   their sender, as when the policy drops messages.
+//! - `push_with_policy`, in `overflow`, applies the overflow policy. It is their slow path, and also takes remote messages
+//!   that must not pause their sender, as when the policy drops messages.
 //! - `push_arrived` takes the other remote messages. If they fill the mailbox, the sending node is paused.
+//!
+//! Two flags shut a mailbox. `refuses_messages` turns senders away, but events still arrive, and a draining actor still
+//! handles its queue. `is_closed` means that the actor takes nothing more, so events are dropped. `close_with` sets both.
+
+mod overflow;
+#[cfg(test)]
+mod test_helpers;
 
 use std::future::poll_fn;
 use std::ops::Deref;
@@ -21,9 +33,7 @@ use std::task::{Context, Poll};
 use super::contention::Backoff;
 use super::state::{Locked, State, StopRequest};
 use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
-use super::{AnyMailbox, Arrival, Arrived, Dropped, Item, Overflow, Refused, Shared, Verdict};
-use crate::diagnostics::trace::TraceContext;
-use crate::drain::work_tracking::Incoming;
+use super::{AnyMailbox, Arrival, Arrived, Item, Overflow, Shared, Verdict};
 use crate::lazy::SmallReason;
 use crate::mailbox::queue::Queue;
 use crate::reason::ExitReason;
@@ -43,19 +53,6 @@ pub(crate) struct Mailbox<M> {
 }
 
 type LockedQueue<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
-
-/// What happens to a new message.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Admission {
-    /// There is room for it.
-    Append,
-    /// It is appended, and the oldest queued message, if any, is dropped.
-    ReplaceOldest,
-    /// It is dropped, without an error.
-    Discard,
-    /// It is returned to the sender.
-    Refuse,
-}
 
 impl<M: Send + 'static> Deref for Mailbox<M> {
     type Target = AnyMailbox;
@@ -88,35 +85,6 @@ impl<M: Send + 'static> Mailbox<M> {
         Self { guarded_method_of, ..self }
     }
 
-    /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
-    /// message. `bytes` is the encoded size of a message from another node, and otherwise 0.
-    pub(crate) fn push_sized(
-        &self,
-        message: M,
-        trace: Option<TraceContext>,
-        bytes: usize,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        let mut locked = match self.shared.locked.try_lock() {
-            Some(locked) => locked,
-            None => self.lock_contended(),
-        };
-        let state = &mut locked.state;
-        if state.refuses_messages {
-            return Err(Refused::Closed(message));
-        }
-
-        let is_remote = bytes > 0;
-        if is_remote || state.is_room_check_due() {
-            let admission = self.reserve(state, (self.guarded_method_of)(&message), bytes as u64);
-            if admission != Admission::Append {
-                return self.push_when_full(locked, message, trace, admission);
-            }
-        }
-
-        self.append(locked, Item::new(message, trace));
-        Ok(None)
-    }
-
     /// Appends an untraced local message if there is known to be room. Otherwise returns the message, for a path that
     /// recounts the room, applies the overflow policy or waits in turn.
     ///
@@ -133,30 +101,6 @@ impl<M: Send + 'static> Mailbox<M> {
 
         self.append(locked, Item::Message(message));
         Ok(())
-    }
-
-    /// Applies the overflow policy.
-    ///
-    /// This is a separate function, because copying a result that may hold a message would slow down every other push.
-    #[cold]
-    #[inline(never)]
-    fn push_when_full(
-        &self,
-        mut locked: LockedQueue<'_, M>,
-        message: M,
-        trace: Option<TraceContext>,
-        admission: Admission,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        match admission {
-            Admission::Append => unreachable!("the mailbox is full"),
-            Admission::Refuse => Err(Refused::Full(message)),
-            Admission::Discard => Ok(Some(message)),
-            Admission::ReplaceOldest => {
-                let dropped = locked.queue.take_first_message();
-                self.append(locked, Item::new(message, trace));
-                Ok(dropped)
-            }
-        }
     }
 
     /// Queues the message, and wakes the actor if it is waiting.
@@ -185,15 +129,15 @@ impl<M: Send + 'static> Mailbox<M> {
         }
 
         let has_full_methods = state.has_full_methods();
-        let mut full = Vec::new();
+        let mut full_methods = Vec::new();
         while let Some(item) = messages.pop() {
             if has_full_methods && let Some(message) = item.message() {
-                state.note_if_full((self.guarded_method_of)(message), &mut full);
+                state.note_if_full((self.guarded_method_of)(message), &mut full_methods);
             }
             queue.push_back(item);
         }
 
-        let verdict = self.note_arrived(state, count, full, arrival);
+        let verdict = self.note_arrived(state, count, full_methods, arrival);
         let was_waiting = std::mem::take(&mut state.is_actor_waiting);
         drop(locked);
         self.wake_if(was_waiting);
@@ -219,7 +163,7 @@ impl<M: Send + 'static> Mailbox<M> {
         }
 
         let has_items = !queue.is_empty();
-        self.note_taken(state, has_items, task);
+        self.begin_batch_or_wait(state, has_items, task);
         Self::swap_or_shrink(has_items, queue, batch)
     }
 
@@ -249,7 +193,7 @@ impl<M: Send + 'static> Mailbox<M> {
         }
 
         state.move_queue_bytes_to_batch();
-        self.note_taken(state, has_items, task);
+        self.begin_batch_or_wait(state, has_items, task);
         let has_waiters = !state.pressure.waiting.is_empty();
         let wakeups = if has_waiters { Some(self.take_waiters_for_batch(state)) } else { None };
 
@@ -298,42 +242,14 @@ impl<M: Send + 'static> Mailbox<M> {
 }
 
 impl AnyMailbox {
-    /// Decides what happens to a message for which there may be no room, and updates the counts accordingly.
-    #[cold]
-    fn reserve(&self, state: &mut State, method: Option<usize>, bytes: u64) -> Admission {
-        let is_remote = bytes > 0;
-        // A drain watches mailboxes to learn of new work.
-        state.tell_watches(if is_remote { Incoming::Remote } else { Incoming::Local });
-
-        let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
-        if has_room_for_bytes && self.has_room_for(method, state) {
-            state.add_queue_bytes(bytes);
-            return Admission::Append;
-        }
-
-        match self.overflow {
-            Overflow::DropOldest if has_room_for_bytes => {
-                if state.queued() > 0 {
-                    state.note_evicted();
-                }
-                state.add_queue_bytes(bytes);
-                Admission::ReplaceOldest
-            }
-            Overflow::DropNewest => {
-                state.pressure.dropped += 1;
-                Admission::Discard
-            }
-            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => Admission::Refuse,
-        }
-    }
-
     /// Records that the actor takes the queue, or begins to wait because that is empty.
     #[inline]
-    fn note_taken(&self, state: &mut State, has_items: bool, task: &Context<'_>) {
+    fn begin_batch_or_wait(&self, state: &mut State, has_items: bool, task: &Context<'_>) {
         state.batch_queued_at = state.queued_at;
         state.taken = state.pushed;
         state.is_actor_waiting = !has_items;
         if !has_items {
+            // Setting the waker once is enough, because only the actor's own task takes from this mailbox.
             self.waker.get_or_init(|| task.waker().clone());
         }
     }
@@ -347,47 +263,5 @@ impl AnyMailbox {
 
         let unhandled = state.pushed.saturating_sub(self.handled());
         unhandled + self.postponed.load(Ordering::Relaxed)
-    }
-}
-
-/// Shorter forms for tests.
-#[cfg(test)]
-impl<M: Send + 'static> Mailbox<M> {
-    pub(super) fn push(
-        &self,
-        message: M,
-        trace: Option<TraceContext>,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        self.push_sized(message, trace, 0)
-    }
-
-    pub(super) fn push_all(
-        &self,
-        messages: impl Iterator<Item = Item<M>>,
-        arrival: &Arrival<'_>,
-    ) -> Result<Verdict, ()> {
-        let mut arrived = Arrived::with_capacity(0);
-        messages.for_each(|message| arrived.push(message));
-        let verdict = self.push_arrived(&mut arrived, arrival);
-        if arrived.len() == 0 { Ok(verdict) } else { Err(()) }
-    }
-
-    pub(super) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
-        let method = (self.guarded_method_of)(&message);
-        let mut unsent = Some(message);
-        self.append_when_room(method, None, &mut |queue| {
-            let queue: &mut dyn std::any::Any = queue;
-            let queue = queue.downcast_mut::<Queue<Item<M>>>().expect("it is this mailbox's queue");
-            queue.push_back(Item::new(unsent.take().expect("it is appended once"), trace));
-        })
-        .await;
-        match unsent {
-            Some(message) => Err(message),
-            None => Ok(()),
-        }
-    }
-
-    pub(super) fn close(&self) {
-        self.close_with(|_| ());
     }
 }

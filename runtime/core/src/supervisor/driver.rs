@@ -7,14 +7,11 @@
 //! - `reports` queues news of starts, stops and names. Unlike the mailbox, it is also read in `init` and `terminate`.
 //! - `branch` is the data that the supervisor shares with the actors above and below it.
 //!
-//! The driver also keeps three claims for each child in step with `state`:
-//! - A *reservation* holds an address of a child that is running or is going to start. The reservations of an exited
-//!   supervisor below are *inherited*: this supervisor holds them until its child has restarted.
-//! - An *assignment* counts a child towards the node on which it was placed.
-//! - A *candidacy* enters this supervisor in the election of who runs a singleton.
-//!
-//! A singleton has *finished* if it has exited by itself and is not to be restarted, so no standby may take over.
-//! A *unit* is an actor with the children that it has started with `Cx::child`, and their descendants. It drains as a whole.
+//! Two submodules keep other records in step with `state`. `claims` updates what the supervisor holds for each child, such
+//! as its addresses. `unit` shares what a drain needs to know about the children.
+
+mod claims;
+mod unit;
 
 use std::fmt;
 
@@ -29,7 +26,7 @@ use crate::diagnostics::journal::Topic;
 use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{
-    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, Shutdown, StopInput,
+    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, StopInput,
 };
 use crate::reason::ExitReason;
 
@@ -59,15 +56,10 @@ impl Supervisor {
         ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
     }
 
-    /// Stores the spec of a new child, and returns its key. In a unit, also shares its addresses and shutdown time.
+    /// Stores the spec of a new child, and returns its key.
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
         let key = self.state.next_key();
-        if self.may_be_in_unit {
-            self.branch.addresses.add(key, &spec, cx.node());
-            if let Shutdown::After(time) = spec.shutdown {
-                self.branch.shutdown_times.lock().insert(key, time);
-            }
-        }
+        self.share_with_unit(key, &spec, cx);
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
         key
     }
@@ -94,11 +86,10 @@ impl Supervisor {
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         // These need the state from before the input.
         let child = self.state.child_of(&input);
-        self.inherit_reservations(&input);
-        self.note_planned_stop(child, &input);
+        self.update_claims_before_input(child, &input);
 
         let mut outbox = Vec::new();
-        self.state.handle(self.started.elapsed(), input, &mut outbox);
+        self.state.handle(self.clock_origin.elapsed(), input, &mut outbox);
         self.prepare_for_outputs(child, &outbox, cx);
         for output in outbox {
             self.perform(output, cx);
@@ -108,54 +99,44 @@ impl Supervisor {
         self.set_alarm(cx);
     }
 
+    fn perform(&mut self, output: Output, cx: &Cx<Self>) {
+        match output {
+            Output::Start { key } => {
+                self.update_claims_before_start(key, cx);
+                self.start_child_task(key, cx);
+            }
+            Output::Cancel { key, shutdown } => {
+                if let Some(cancel) = self.starts_in_progress.remove(&key) {
+                    let _ = cancel.send(shutdown);
+                }
+            }
+            Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
+            // `update_claims_after_input` has announced this already.
+            Output::Finished { .. } => {}
+            Output::Forget { key } => self.forget_child(key, cx),
+            Output::Answer { request_id, answer } => {
+                if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
+                    pending_reply.answer(answer);
+                }
+            }
+            Output::Exit { reason, cause } => self.exit(reason, cause, cx),
+        }
+    }
+
     /// Updates the driver's records to match the new state. `child` is the one that the input referred to.
     fn prepare_for_outputs(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
         if self.state.is_shutting_down() {
             self.branch.note_stopping();
         }
 
-        // The next placement must not count a child that is no longer active.
-        if let Some(key) = child
-            && !self.is_active(key)
-        {
-            self.release_assignment(key);
-        }
-
-        // Announce a finish early, because it is published through the candidacy, which the next step might withdraw.
-        for output in outbox {
-            if let Output::Finished { key } = output {
-                self.announce_finished(*key);
-            }
-        }
-
-        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
-        // giving up.
-        self.withdraw_candidacy_if_unwanted(child);
-        if let Some(key) = child {
-            self.update_reservations(key, cx.node());
-        }
-
-        self.reports.set_started_urgent(self.is_start_report_urgent());
+        self.update_claims_after_input(child, outbox, cx);
+        self.reports.wake_on_start_report(self.is_start_report_urgent());
     }
 
-    /// Records for the supervisor's unit when the current backoff ends, unless a child is starting.
-    /// A drain uses this to tell whether the restart comes soon enough to wait for.
-    fn publish_backoff_end(&self) {
-        if !self.may_be_in_unit {
-            return;
-        }
-
-        let is_starting_child = !self.starts_in_progress.is_empty();
-        let due = if is_starting_child { None } else { self.state.deadline() };
-        *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.started, due));
-    }
-
-    /// Whether a successful start must wake the supervisor: to continue its work, to update an election, or to release
-    /// inherited reservations.
+    /// Whether a successful start must wake the supervisor, to continue its work or to update its claims.
     fn is_start_report_urgent(&self) -> bool {
         let Some(key) = self.state.deferrable_start() else { return true };
-        self.affects_election(key)
-            || self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
+        self.is_start_relevant_to_claims(key)
     }
 
     /// Handles all queued reports.
@@ -219,7 +200,7 @@ impl Supervisor {
 
     /// Performs one batch of the work that is due.
     fn run_due_work(&mut self, cx: &Cx<Self>) {
-        let now = self.started.elapsed();
+        let now = self.clock_origin.elapsed();
         if self.state.deadline().is_some_and(|at| at <= now) {
             self.handle_input(Input::Elapsed, cx);
         }
@@ -233,51 +214,6 @@ impl Supervisor {
 
     fn is_due(&self) -> bool {
         self.deadline().is_some_and(|at| at <= Instant::now())
-    }
-
-    fn perform(&mut self, output: Output, cx: &Cx<Self>) {
-        match output {
-            Output::Start { key } => {
-                self.update_reservations(key, cx.node());
-                self.start_child_task(key, cx);
-            }
-            Output::Cancel { key, shutdown } => {
-                if let Some(cancel) = self.starts_in_progress.remove(&key) {
-                    let _ = cancel.send(shutdown);
-                }
-            }
-            Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            // `prepare_for_outputs` has announced this already.
-            Output::Finished { .. } => {}
-            Output::Forget { key } => self.forget_child(key, cx),
-            Output::Answer { request_id, answer } => {
-                if let Some(pending_reply) = self.pending_replies.remove(&request_id) {
-                    pending_reply.answer(answer);
-                }
-            }
-            Output::Exit { reason, cause } => self.exit(reason, cause, cx),
-        }
-    }
-
-    /// Releases everything that the supervisor holds for a child that has been removed.
-    ///
-    /// The exception is the candidacy of a finished singleton, which announces the finish to the standbys. For an initial
-    /// child, it stays. For a child that was added later, it stays only until all candidates know of the finish.
-    fn forget_child(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        if !self.has_finished(key) {
-            self.withdraw_candidacy(key);
-        }
-        self.release_assignment(key);
-
-        if let Some(mut record) = self.records.remove(&key) {
-            self.branch.shutdown_times.lock().remove(&key);
-            self.branch.addresses.remove(key, &record.spec, cx.node());
-            self.cancel_reservations(key, &mut record);
-            record.discard(cx.pid().any());
-        }
-
-        // This comes last, because it applies only to a child whose record is gone.
-        self.withdraw_candidacy_if_finish_is_known(key, cx.node());
     }
 
     /// Stops the supervisor, whose children have all stopped.
@@ -309,7 +245,7 @@ impl Supervisor {
     /// The earliest deadline of `state`, `stops` and `election`.
     fn deadline(&self) -> Option<Instant> {
         let all = [self.state.deadline(), self.stops.deadline(), self.election.deadline()];
-        all.into_iter().flatten().min().map(|at| saturating_add(self.started, at))
+        all.into_iter().flatten().min().map(|at| saturating_add(self.clock_origin, at))
     }
 
     /// Sets the alarm to the next deadline. If the deadline has moved later, the alarm is left to fire early and is set

@@ -175,7 +175,7 @@ impl Supervisor {
             watched.is_finished = true;
             watched.candidacy.publish(Turns::FINISHED);
             watched.candidacy.outlast_drain();
-            self.election.note_finished(self.started.elapsed(), key);
+            self.election.note_finished(self.clock_origin.elapsed(), key);
         }
     }
 
@@ -186,7 +186,7 @@ impl Supervisor {
         // Changes among the candidates are not reported, so a supervisor that waits for them has to look again.
         let otherwise = if self.was_added_and_removed(key) { Sight::InDoubt } else { Sight::Own };
         let sight = self.observe_other_owner(key, cx.node()).unwrap_or(otherwise);
-        if self.election.look_after_finish(self.started.elapsed(), key, sight) {
+        if self.election.look_after_finish(self.clock_origin.elapsed(), key, sight) {
             self.resume_as_standby(key, cx);
         }
         self.set_alarm(cx);

@@ -51,7 +51,7 @@ struct Shared {
     queue: Mutex<Queue>,
     notify: Notify,
     /// Whether a successful start wakes the supervisor.
-    is_started_urgent: AtomicBool,
+    wakes_on_start_report: AtomicBool,
 }
 
 #[derive(Default)]
@@ -88,8 +88,8 @@ impl Reports {
     ///
     /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
     /// supervisor finds the event of a start, or the start finds the new value.
-    pub(super) fn set_started_urgent(&self, is_urgent: bool) {
-        self.shared.is_started_urgent.store(is_urgent, Ordering::Relaxed);
+    pub(super) fn wake_on_start_report(&self, is_urgent: bool) {
+        self.shared.wakes_on_start_report.store(is_urgent, Ordering::Relaxed);
     }
 
     /// Creates the reporter for one start of this child.
@@ -99,7 +99,7 @@ impl Reports {
 
     /// Reports a successful start, and then releases the child's exit, which `proto::links` has held back.
     fn push_started(&self, key: ChildKey, pid: &AnyPid) {
-        let Shared { queue, notify, is_started_urgent } = &*self.shared;
+        let Shared { queue, notify, wakes_on_start_report } = &*self.shared;
         queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));
         notify.notify_one();
 
@@ -107,7 +107,9 @@ impl Reports {
             return;
         };
         // A shared event would not do: another thread may still be about to send it, and the exit would overtake it.
-        cell.push_info_lazily(Info::new(Reported), &|| is_started_urgent.load(Ordering::Relaxed));
+        cell.push_info_lazily(Info::new(Reported), &|| {
+            wakes_on_start_report.load(Ordering::Relaxed)
+        });
         if let Ok(Some(exit)) = cell.core().with_bonds(|bonds| bonds.release(pid)) {
             cell.push_info(Info::new(exit));
         }

@@ -83,7 +83,7 @@ impl Supervisor {
         } else {
             let backoff =
                 self.records.get(&key).and_then(|record| record.spec.backoff.as_deref().copied());
-            self.election.note_failed_with(self.started.elapsed(), key, backoff);
+            self.election.note_failed_with(self.clock_origin.elapsed(), key, backoff);
         }
     }
 
@@ -94,7 +94,7 @@ impl Supervisor {
         let child = self.id_of(key);
         tracing::warn!(%node, supervisor = %cx.pid(), child, "a singleton keeps crashing on its queued casts: a standby takes over if there is one");
 
-        self.election.note_failed(self.started.elapsed(), key);
+        self.election.note_failed(self.clock_origin.elapsed(), key);
         self.check_name(key, cx);
     }
 
@@ -104,7 +104,7 @@ impl Supervisor {
             && self.election.standing(key) == Some(Standing::Holder)
             && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
         {
-            self.election.note_failed(self.started.elapsed(), key);
+            self.election.note_failed(self.clock_origin.elapsed(), key);
             self.check_name(key, cx);
         }
     }
@@ -161,7 +161,7 @@ impl Supervisor {
             return false;
         }
 
-        let now = self.started.elapsed();
+        let now = self.clock_origin.elapsed();
         let has_strong_name =
             self.records.get(&key).is_some_and(|record| record.spec.has_strong_name());
         let is_unable = has_strong_name && !names.can_grant(cx.node());
@@ -252,7 +252,7 @@ impl Supervisor {
             was_interrupted: false,
         };
         self.watched_names.insert(key, watched);
-        self.election.enter(self.started.elapsed(), key);
+        self.election.enter(self.clock_origin.elapsed(), key);
         true
     }
 

@@ -115,7 +115,7 @@ impl<A: Actor> ActorCell<A> {
         message: A::Message,
         bytes: usize,
     ) -> Result<(), Refused<A::Message>> {
-        match self.mailbox.push_sized(message, self.trace(), bytes) {
+        match self.mailbox.push_with_policy(message, self.trace(), bytes) {
             Ok(None) => Ok(()),
             Ok(Some(dropped)) => {
                 self.any().drop_message(&mut Typed::<A>::new(dropped));

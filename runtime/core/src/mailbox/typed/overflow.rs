@@ -1,0 +1,113 @@
+//! The overflow policy, which decides what happens to a message for which the mailbox has no room.
+//!
+//! There is no room if the mailbox is at its capacity, or if the message's method is full. A message from another node must
+//! also fit within the byte limit, `REMOTE_BYTES_MAX`.
+//!
+//! Nothing here waits. Under `Overflow::Wait` the message is refused, and a sender that can wait does so in `waiting_senders`.
+
+use super::{LockedQueue, Mailbox};
+use crate::diagnostics::trace::TraceContext;
+use crate::drain::work_tracking::Incoming;
+use crate::mailbox::state::State;
+use crate::mailbox::{AnyMailbox, Dropped, Item, Overflow, Refused};
+
+/// What happens to a new message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admission {
+    /// There is room for it.
+    Append,
+    /// It is appended, and the oldest queued message, if any, is dropped.
+    ReplaceOldest,
+    /// It is dropped, without an error.
+    Discard,
+    /// It is returned to the sender.
+    Refuse,
+}
+
+impl<M: Send + 'static> Mailbox<M> {
+    /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
+    /// message. `bytes` is the encoded size of a message from another node, and otherwise 0.
+    pub(crate) fn push_with_policy(
+        &self,
+        message: M,
+        trace: Option<TraceContext>,
+        bytes: usize,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        let mut locked = match self.shared.locked.try_lock() {
+            Some(locked) => locked,
+            None => self.lock_contended(),
+        };
+        let state = &mut locked.state;
+        if state.refuses_messages {
+            return Err(Refused::Closed(message));
+        }
+
+        let is_remote = bytes > 0;
+        if is_remote || state.is_room_check_due() {
+            let admission = self.admit(state, (self.guarded_method_of)(&message), bytes as u64);
+            if admission != Admission::Append {
+                return self.push_when_full(locked, message, trace, admission);
+            }
+        }
+
+        self.append(locked, Item::new(message, trace));
+        Ok(None)
+    }
+
+    /// Carries out what `admit` has decided for a message that has no room.
+    ///
+    /// This is a separate function, because copying a result that may hold a message would slow down every other push.
+    #[cold]
+    #[inline(never)]
+    fn push_when_full(
+        &self,
+        mut locked: LockedQueue<'_, M>,
+        message: M,
+        trace: Option<TraceContext>,
+        admission: Admission,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        match admission {
+            Admission::Append => unreachable!("the mailbox is full"),
+            Admission::Refuse => Err(Refused::Full(message)),
+            Admission::Discard => Ok(Some(message)),
+            Admission::ReplaceOldest => {
+                let dropped = locked.queue.take_first_message();
+                self.append(locked, Item::new(message, trace));
+                Ok(dropped)
+            }
+        }
+    }
+}
+
+impl AnyMailbox {
+    /// Decides what happens to a message for which there may be no room, and updates the counts accordingly.
+    #[cold]
+    fn admit(&self, state: &mut State, method: Option<usize>, bytes: u64) -> Admission {
+        let is_remote = bytes > 0;
+        // A drain watches mailboxes to learn of new work.
+        state.tell_watches(if is_remote { Incoming::Remote } else { Incoming::Local });
+
+        let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
+        if has_room_for_bytes && self.has_room_for(method, state) {
+            state.add_queue_bytes(bytes);
+            return Admission::Append;
+        }
+
+        match self.overflow {
+            Overflow::DropOldest if has_room_for_bytes => {
+                if state.queued() > 0 {
+                    state.note_evicted();
+                }
+                state.add_queue_bytes(bytes);
+                Admission::ReplaceOldest
+            }
+            Overflow::DropNewest => {
+                state.pressure.dropped += 1;
+                Admission::Discard
+            }
+            // `DropOldest` refuses a message that exceeds the byte limit. It drops at most one queued message for each new
+            // one, which may free too few bytes, so accepting the message would break that limit.
+            Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => Admission::Refuse,
+        }
+    }
+}
