@@ -41,7 +41,7 @@ const FIRED_PER_YIELD: usize = 1024;
 
 /// Returns `from + after`, or `from` plus [`FAR_FUTURE`] if that would overflow.
 pub(crate) fn saturating_add(from: Instant, after: Duration) -> Instant {
-    from.checked_add(after).unwrap_or(from + FAR_FUTURE)
+    from.checked_add(after).unwrap_or_else(|| from + FAR_FUTURE)
 }
 
 /// What happens when a timer is due.

@@ -16,6 +16,7 @@ impl Core {
     }
 
     /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.
+    #[inline]
     pub(crate) fn busy_guard(&self) -> Option<Busy> {
         match self.handoff() {
             Some(handoff) => Some(handoff.busy()),
@@ -28,7 +29,13 @@ impl Core {
         if !self.may_be_in_unit {
             return None;
         }
-        Some(self.lifecycle.lock().extras.work.add())
+        Some(self.add_unit_work())
+    }
+
+    /// Kept out of line, so that an actor outside of a unit pays only for the test of a flag.
+    #[inline(never)]
+    fn add_unit_work(&self) -> Busy {
+        self.lifecycle.lock().extras.work.add()
     }
 
     /// Whether a member of a unit has tasks or one-shot timers, or owes replies.
