@@ -77,7 +77,7 @@ pub fn frame(seq: u32, kind: u8, body: &[u8]) -> Option<Vec<u8>> {
 
 /// Packs the frames in `batch` that shrink when compressed.
 pub fn pack(batch: &mut Vec<u8>) {
-    pack::pack(batch, 1);
+    pack::compress_frames(batch, 1);
 }
 
 /// Unpacks the body of a packed frame.

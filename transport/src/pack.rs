@@ -51,8 +51,8 @@ pub(crate) enum UnpackError {
 /// Whether this build supports packed frames.
 pub(crate) const CAN_PACK: bool = cfg!(feature = "lz4");
 
-/// Packs the bodies of the frames in `batch` that have at least `above` bytes and come out smaller.
-pub(crate) fn pack(batch: &mut Vec<u8>, above: usize) {
+/// Compresses the bodies of the frames in `batch` that have at least `above` bytes and come out smaller.
+pub(crate) fn compress_frames(batch: &mut Vec<u8>, above: usize) {
     let mut packed = Vec::new();
     let mut rest = &batch[..];
     let mut kept = 0;
@@ -134,7 +134,7 @@ mod tests {
         let more = frame(3, &[1; 300]);
         let mut batch = [&small[..], &zeros, &other, &more].concat();
         let raw = batch.len();
-        pack(&mut batch, 100);
+        compress_frames(&mut batch, 100);
         assert!(batch.len() < raw - 5000 && batch.len() > 2000, "{} of {raw}", batch.len());
         let mut rest = &batch[..];
         let mut bodies = Vec::new();
@@ -171,7 +171,7 @@ mod tests {
             assert_eq!(out, [7; 100]);
         }
         let mut batch = frame(3, &[7; 100]);
-        pack(&mut batch, 100);
+        compress_frames(&mut batch, 100);
         assert_eq!(batch, ours);
     }
 
@@ -182,7 +182,7 @@ mod tests {
             frame::put_envelope(&envelope.to_vec().into(), &mut body);
         }
         let mut batch = frame(0, &body);
-        pack(&mut batch, 1);
+        compress_frames(&mut batch, 1);
         let header = [0x1d, 0, 0, 0, 0, 0, 0, 0, 0x81, 0x35, 1, 0, 0];
         let block = [0x20, 5, 1, 1, 0, 0x3f, 0, 0xac, 2, 1, 0, 0xff, 0x14, 0x60];
         assert_eq!(batch, [&header[..], &block, &[2; 6]].concat());

@@ -6,7 +6,7 @@
 use starlings_runtime::service::Platform;
 use starlings_runtime::{Last, Requeue};
 
-use super::Frame;
+use super::fragments::Frame;
 use crate::session::Session;
 
 /// Waits for `future`, and gives up the task's cooperative budget whenever it is pending.
