@@ -10,7 +10,7 @@ use crate::service::Tables;
 
 /// A transaction's place in the wait queue of a row, and the time that it has left.
 pub(super) struct Contention<'a> {
-    pub(super) tables: &'a Tables,
+    tables: &'a Tables,
     ticket: Option<Ticket<'a>>,
     /// The read that caused its last conflict.
     last_loss: Option<Contested>,

@@ -1,66 +1,30 @@
-//! The retry loop of optimistic transactions: calls the closure until it commits or, if it writes nothing, until its reads prove current.
+//! The retry loop of optimistic transactions.
 //!
-//! An *attempt* tries the transaction on one snapshot of the tables. On a node with a replica, it calls the closure once.
+//! Each attempt calls the program's closure on a snapshot of the tables, and then commits its writes. The commit conflicts if a
+//! row that the closure has read has changed in the meantime, and the loop then makes another attempt on a newer snapshot.
 //!
-//! A node without a replica (a *guest*) reads an *excerpt*: those rows of a snapshot that it has fetched from the leader. If the
-//! closure reads a row outside the excerpt, the guest fetches that row and calls the closure again, within the same attempt.
-//!
-//! Writes usually commit in two steps: `call_and_submit` encodes them, and `finish_commit` sends them to the leader. A
-//! *standalone* node shares its tables with no other node and keeps them only in memory, so it can usually commit within
-//! `call_and_submit`. `finish_commit` then only handles the result.
+//! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves.
 
+mod commit;
 mod fetching;
+mod validation;
 
-use bytes::Bytes;
-use postcard::ser_flavors::Size;
-
-use self::fetching::FetchOutcome;
+use self::commit::{Commit, Committed};
+use self::fetching::GuestReads;
+use self::validation::SnapshotReads;
+use super::Tx;
 use super::contention::Contention;
 use super::row_queue::{Contested, Priority};
-use super::{TRANSACTION_BYTES_MAX, Tx};
-use crate::error::{TableError, counted};
+use crate::error::TableError;
 use crate::lock::{Holder, Token};
-use crate::proto::wire::{Group, RETRY};
-use crate::proto::{Content, View};
-use crate::replica::write_window::WriteKind;
-use crate::service::{Tables, Written};
+use crate::service::Tables;
 use crate::table::fetch::{Source, Wanted};
-use crate::transaction::read_set::ReadSet;
 
 /// The maximum number of attempts. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
 /// does not advance while the closure runs.
 const ATTEMPTS_MAX: u32 = 4096;
 
 impl Tables {
-    /// Calls `body` until an attempt succeeds, or fails with an error that is not retried.
-    pub(crate) async fn run<T>(
-        &self,
-        strategy: Strategy,
-        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<Finished<T>, TableError> {
-        let mut state = RetryState::begin(self, strategy).await?;
-        let mut source = self.source(&state.rows_to_fetch).await?;
-        loop {
-            let mut value = None;
-            let outcome = state.call_and_submit(source, &mut |tx| {
-                value = Some(body(tx)?);
-                Ok(())
-            })?;
-
-            let step = state.advance(outcome).await?;
-            source = match step {
-                Step::Done { version, held } => {
-                    let Some(value) = value else {
-                        unreachable!("`Done` follows only a call that has returned `Ok`")
-                    };
-                    return Ok(Finished { value, version, held });
-                }
-                Step::CallAgain(extended) => extended,
-                Step::Restart { refused } => Box::pin(state.start_again(refused)).await?,
-            };
-        }
-    }
-
     /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
     /// read is still current, or none is.
     ///
@@ -124,26 +88,42 @@ impl Tables {
         outcome.await?
     }
 
-    /// Whether an attempt would read the same from rows that include all acknowledged writes.
-    async fn is_current(
+    /// Calls the closure until an attempt succeeds, or fails with an error that is not retried.
+    pub(crate) async fn run<T>(
         &self,
-        basis: &SnapshotReads,
-        rows_to_fetch: &Wanted,
-    ) -> Result<bool, TableError> {
-        self.catch_up().await?;
-        let Source { view, coverage } = self.source(&Wanted::default()).await?;
-        if view.group != basis.group {
-            return Ok(false);
-        }
-        if view.index <= basis.index {
-            return Ok(true);
+        strategy: Strategy,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Finished<T>, TableError> {
+        let mut state = RetryState::new(self, &strategy);
+        if let Some(row) = strategy.queue_at {
+            state.contention.wait_in_queue(row).await?;
         }
 
-        // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
-        // counts as stale.
-        let has_replica = coverage.is_none();
-        let is_comparable = has_replica && rows_to_fetch.is_empty();
-        Ok(is_comparable && basis.first_stale(&view).is_none())
+        let mut snapshot = self.source(state.guest_reads.rows()).await?;
+        loop {
+            // The value stays here, so that `RetryState` is not generic, and is compiled only once.
+            let mut value = None;
+            let action = state.call_closure(snapshot, &mut |tx| {
+                value = Some(body(tx)?);
+                Ok(())
+            })?;
+
+            let outcome = state.perform(action).await?;
+            snapshot = match outcome {
+                Outcome::Done(Committed { version, held }) => {
+                    let Some(value) = value else {
+                        unreachable!("`Done` follows only a call that has returned `Ok`")
+                    };
+                    return Ok(Finished { value, version, held });
+                }
+                Outcome::Fetched(snapshot) => snapshot,
+                // Rare paths are boxed, to keep the future of every transaction small.
+                Outcome::Retry => Box::pin(state.next_attempt()).await?,
+                Outcome::Conflict(reads) => {
+                    Box::pin(state.next_attempt_after_conflict(reads)).await?
+                }
+            };
+        }
     }
 }
 
@@ -165,266 +145,178 @@ pub(crate) struct Finished<T> {
     pub(crate) held: Option<(Token, Holder)>,
 }
 
-/// What follows from one call of the closure.
-enum CallOutcome {
-    /// The closure has read rows outside `excerpt`, which this guest must fetch first.
-    Missed { excerpt: Source, missed: Wanted },
-    /// Other transactions on this node are queued for a row that this attempt uses.
-    Busy(Contested),
-    /// The attempt could commit, but would force a transaction with priority to retry, so it waits.
-    MustYield(Priority),
-    /// The closure has succeeded and has writes, which a standalone node may have committed already.
-    Writes(Submission, SnapshotReads),
-    /// The closure has failed or written nothing. The result stands if what it has read is not stale.
-    Reads(Result<(), TableError>, SnapshotReads),
-}
-
-/// What the loop does after a call of the closure.
-enum Step {
-    /// The transaction has succeeded. The fields are those of [`Finished`].
-    Done { version: u64, held: Option<(Token, Holder)> },
-    /// The attempt continues: the closure is called again on these rows, which include the ones that it has missed.
-    CallAgain(Source),
-    /// A new attempt begins. `refused` has the reads of this attempt if its commit has conflicted.
-    Restart { refused: Option<SnapshotReads> },
-}
-
-/// How far the writes of an attempt have got.
-enum Submission {
-    /// The writes have yet to be sent to the leader.
-    Unsent { bytes: Bytes, content: Content, kind: WriteKind },
-    /// A standalone node has applied or refused them already.
-    Done(Written),
-}
-
-/// What an attempt has read, and from which snapshot.
-struct SnapshotReads {
-    reads: ReadSet,
-    /// The Raft group from which the snapshot came. Log indexes of different groups cannot be compared.
-    group: Group,
-    /// The index of the last log entry that the snapshot includes.
-    index: u64,
-}
-
-/// What a transaction keeps between attempts. It is not generic over the closure, so that this code is compiled once.
+/// What a transaction keeps between attempts.
 struct RetryState<'a> {
-    /// The transaction's conflicts so far, and its place in the wait queue of a contested row.
-    contention: Contention<'a>,
-    /// The rows that attempts have missed so far, on a node without a replica.
-    rows_to_fetch: Wanted,
-    /// Whether `rows_to_fetch` had rows before the current attempt and its fetches.
-    has_earlier_reads: bool,
-    /// Whether reads now include all that was acknowledged before the transaction began.
-    is_fresh: bool,
+    tables: &'a Tables,
     attempts_left: u32,
-    /// How many fetches the current attempt has made.
-    fetches: usize,
+    /// The transaction's retry deadline, and its place in the queue of a row.
+    contention: Contention<'a>,
+    /// The rows fetched from the leader so far, if this node is a guest: one without a replica of the tables.
+    guest_reads: GuestReads,
+    /// Whether new snapshots are known to include every write that was acknowledged before the transaction began.
+    has_caught_up: bool,
+}
+
+/// What the transaction has to do after a call of its closure.
+enum Action {
+    /// Wait for the commit of the closure's writes.
+    FinishCommit { commit: Commit, reads: SnapshotReads },
+    /// There is nothing to commit, so check that the closure's result rests on current rows.
+    Validate { result: Result<(), TableError>, reads: SnapshotReads },
+    /// Wait behind the transactions that are queued for this row.
+    JoinQueue(Contested),
+    /// Wait for a transaction that has priority, and that would conflict with the closure's writes.
+    YieldTo(Priority),
+    /// Fetch the rows that the closure tried to read, but that a guest's snapshot lacks so far.
+    Fetch { snapshot: Source, missed: Wanted },
+}
+
+/// The result of an [`Action`].
+enum Outcome {
+    /// The transaction has succeeded.
+    Done(Committed),
+    /// The commit was refused, because one of these reads is stale.
+    Conflict(SnapshotReads),
+    /// The attempt has ended without trying to commit.
+    Retry,
+    /// The same attempt continues on this snapshot, which includes the missed rows.
+    Fetched(Source),
 }
 
 impl<'a> RetryState<'a> {
-    /// Waits in the queue that `strategy` names, if any, and returns the state for the first attempt.
-    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
-        let mut contention = Contention::new(tables);
-        if let Some(contested_row) = strategy.queue_at {
-            contention.wait_in_queue(contested_row).await?;
+    fn new(tables: &'a Tables, strategy: &Strategy) -> Self {
+        Self {
+            tables,
+            attempts_left: strategy.attempts_max.unwrap_or(ATTEMPTS_MAX),
+            contention: Contention::new(tables),
+            guest_reads: GuestReads::default(),
+            has_caught_up: false,
+        }
+    }
+
+    /// Calls the closure once, and begins to commit its writes if nothing stands in the way.
+    ///
+    /// Consumes the snapshot, which would otherwise keep old rows in memory while the transaction waits for others.
+    fn call_closure(
+        &mut self,
+        snapshot: Source,
+        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
+    ) -> Result<Action, TableError> {
+        let mut tx = Tx::new(self.tables, &snapshot);
+        let result = body(&mut tx);
+
+        // The result means nothing if the closure could not read all its rows.
+        if !tx.missed.is_empty() {
+            let missed = tx.missed;
+            return Ok(Action::Fetch { snapshot, missed });
         }
 
-        let rows_to_fetch = Wanted::default();
-        let attempts_left = strategy.attempts_max.unwrap_or(ATTEMPTS_MAX);
-        Ok(Self {
-            contention,
-            rows_to_fetch,
-            has_earlier_reads: false,
-            is_fresh: false,
-            attempts_left,
-            fetches: 0,
-        })
+        match result {
+            Ok(()) if tx.has_writes() => self.try_begin_commit(tx),
+            Err(error @ TableError::TooLarge { .. }) => Err(error),
+            // Other errors are validated too: the closure may have aborted only because it read a stale row.
+            result => Ok(Action::Validate { result, reads: SnapshotReads::of(tx) }),
+        }
     }
 
-    /// Calls the closure once, and submits its writes unless the attempt must fetch or wait first. On a standalone node, this
-    /// may commit them.
-    ///
-    /// Consumes `source`, because a snapshot must not be kept while the transaction waits for others.
-    fn call_and_submit(
-        &mut self,
-        source: Source,
-        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
-    ) -> Result<CallOutcome, TableError> {
-        let missed = {
-            let mut tx = Tx::new(self.contention.tables, &source);
-            let outcome = body(&mut tx);
-            if tx.missed.is_empty() {
-                return tx.conclude(outcome, &mut self.contention);
+    /// Begins the commit, unless another transaction on this node must go first.
+    fn try_begin_commit(&mut self, tx: Tx<'_>) -> Result<Action, TableError> {
+        if let Some(row) = self.contention.queue_to_join(&tx) {
+            return Ok(Action::JoinQueue(row));
+        }
+        if let Some(priority) = self.contention.priority_to_respect(&tx) {
+            return Ok(Action::YieldTo(priority));
+        }
+
+        let is_retry = self.contention.has_conflicted();
+        let commit = Commit::begin(&tx, is_retry)?;
+        Ok(Action::FinishCommit { commit, reads: SnapshotReads::of(tx) })
+    }
+
+    /// Performs the part of an attempt that may wait. A conflict after the retry deadline fails with `Contended`.
+    async fn perform(&mut self, action: Action) -> Result<Outcome, TableError> {
+        match action {
+            Action::FinishCommit { commit, reads } => {
+                let Some(committed) = commit.finish(self.tables, reads.group).await? else {
+                    self.contention.on_conflict()?;
+                    return Ok(Outcome::Conflict(reads));
+                };
+
+                self.contention.leave_queue();
+                Ok(Outcome::Done(committed))
             }
-            tx.missed
-        };
-        Ok(CallOutcome::Missed { excerpt: source, missed })
-    }
-
-    /// Fetches, waits, commits or validates, as `outcome` requires, and returns what the loop does next.
-    async fn advance(&mut self, outcome: CallOutcome) -> Result<Step, TableError> {
-        match outcome {
-            CallOutcome::Missed { excerpt, missed } => {
-                // Boxed, to keep the future of every transaction small.
-                let fetched = Box::pin(self.fetch(excerpt, missed)).await?;
-                match fetched {
-                    FetchOutcome::Extended(source) => Ok(Step::CallAgain(source)),
-                    FetchOutcome::SnapshotExpired | FetchOutcome::TooLargeWithEarlierReads => {
-                        // Both count as conflicts, so that the retry deadline applies.
-                        self.contention.on_conflict()?;
-                        Ok(Step::Restart { refused: None })
-                    }
+            Action::Validate { result, reads } => {
+                if !self.validate(&reads).await? {
+                    return Ok(Outcome::Retry);
                 }
+
+                self.contention.leave_queue();
+                result?;
+                Ok(Outcome::Done(Committed::NO_WRITES))
             }
-            CallOutcome::Busy(contested_row) => {
-                self.contention.wait_in_queue(contested_row).await?;
-                Ok(Step::Restart { refused: None })
+            Action::JoinQueue(row) => {
+                self.contention.wait_in_queue(row).await?;
+                Ok(Outcome::Retry)
             }
-            CallOutcome::MustYield(priority) => {
+            Action::YieldTo(priority) => {
+                // A transaction yields only once, so that it cannot starve either.
                 self.contention.has_yielded = true;
                 Box::pin(priority.wait_until_over()).await;
-                Ok(Step::Restart { refused: None })
+                Ok(Outcome::Retry)
             }
-            CallOutcome::Writes(submission, basis) => self.finish_commit(submission, basis).await,
-            CallOutcome::Reads(result, basis) => {
-                if self.validate_reads(&basis).await? {
-                    result?;
-                    Ok(Step::Done { version: 0, held: None })
-                } else {
-                    Ok(Step::Restart { refused: None })
-                }
-            }
+            Action::Fetch { snapshot, missed } => Box::pin(self.fetch(snapshot, missed)).await,
         }
     }
 
-    /// Sends the writes to the leader if they are unsent. Returns `Done`, or `Restart` after a conflict.
-    async fn finish_commit(
-        &mut self,
-        submission: Submission,
-        basis: SnapshotReads,
-    ) -> Result<Step, TableError> {
-        let group = basis.group;
-        let written = match submission {
-            Submission::Done(written) => written,
-            Submission::Unsent { bytes, content, kind } => {
-                self.contention.tables.write(group, bytes, content, kind).await?
-            }
-        };
-        let Written::Committed(version, holder) = written else {
-            self.contention.on_conflict()?;
-            return Ok(Step::Restart { refused: Some(basis) });
-        };
-
-        self.contention.leave_queue();
-        let token = Token { epoch: group.began, version };
-        Ok(Step::Done { version, held: holder.map(|holder| (token, holder)) })
-    }
-
-    /// Returns whether the reads of an attempt without writes are current, and leaves the wait queue if so.
-    async fn validate_reads(&mut self, basis: &SnapshotReads) -> Result<bool, TableError> {
-        let tables = self.contention.tables;
-        if self.is_fresh
-            || basis.reads.is_empty()
-            || tables.is_current(basis, &self.rows_to_fetch).await?
-        {
-            self.contention.leave_queue();
+    /// Returns whether the reads reflect every write that was acknowledged before the transaction began. They may not, because
+    /// this node can lag behind the leader.
+    async fn validate(&mut self, reads: &SnapshotReads) -> Result<bool, TableError> {
+        if self.has_caught_up || reads.is_empty() {
             return Ok(true);
         }
 
-        // `is_current` has caught up, so the next attempt needs no such check.
-        self.is_fresh = true;
-        Ok(false)
+        let is_current = reads.catch_up_and_validate(self.tables, &self.guest_reads).await?;
+        self.has_caught_up = true;
+        Ok(is_current)
     }
 
-    /// Prepares the next attempt, and returns the rows that it reads.
-    ///
-    /// `refused` has the reads of a commit that has conflicted. The transaction may first queue for the row that was stale.
-    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<Source, TableError> {
+    /// Adds the missed rows to a guest's snapshot.
+    async fn fetch(&mut self, snapshot: Source, missed: Wanted) -> Result<Outcome, TableError> {
+        let Some(snapshot) = self.guest_reads.fetch(self.tables, snapshot, missed).await? else {
+            // The snapshot has expired or grown too large. That counts as a conflict, so that the retry deadline applies.
+            self.contention.on_conflict()?;
+            return Ok(Outcome::Retry);
+        };
+        Ok(Outcome::Fetched(snapshot))
+    }
+
+    /// Begins another attempt, and returns its snapshot.
+    async fn next_attempt(&mut self) -> Result<Source, TableError> {
         self.attempts_left = self.attempts_left.saturating_sub(1);
         if self.attempts_left == 0 {
             return Err(TableError::Contended);
         }
 
-        let tables = self.contention.tables;
-        let mut source = tables.source(&self.rows_to_fetch).await?;
-        if let Some(contested_row) = refused.and_then(|basis| basis.first_stale(&source.view))
-            && let Some(contested_row) =
-                self.contention.note_stale_read_and_pick_queue(contested_row)
-        {
-            drop(source);
-            self.contention.wait_in_queue(contested_row).await?;
-            source = tables.source(&self.rows_to_fetch).await?;
-        }
-
-        self.has_earlier_reads = !self.rows_to_fetch.is_empty();
-        self.fetches = 0;
-        Ok(source)
-    }
-}
-
-impl Tx<'_> {
-    /// Classifies an attempt by the closure's result, and submits its writes unless another transaction goes first.
-    ///
-    /// An error other than `TooLarge` may be due to stale rows, so it is validated like the result of a read.
-    fn conclude(
-        self,
-        outcome: Result<(), TableError>,
-        contention: &mut Contention<'_>,
-    ) -> Result<CallOutcome, TableError> {
-        let View { group, index, .. } = *self.view;
-        match outcome {
-            Ok(()) if self.has_writes() => {
-                if let Some(contested_row) = contention.queue_to_join(&self) {
-                    return Ok(CallOutcome::Busy(contested_row));
-                }
-                if let Some(priority) = contention.priority_to_respect(&self) {
-                    return Ok(CallOutcome::MustYield(priority));
-                }
-                let submission = self.submit(contention.has_conflicted())?;
-                Ok(CallOutcome::Writes(
-                    submission,
-                    SnapshotReads { reads: self.reads, group, index },
-                ))
-            }
-            Err(error @ TableError::TooLarge { .. }) => Err(error),
-            outcome => {
-                Ok(CallOutcome::Reads(outcome, SnapshotReads { reads: self.reads, group, index }))
-            }
-        }
+        self.guest_reads.begin_attempt();
+        self.tables.source(self.guest_reads.rows()).await
     }
 
-    /// Applies the writes at once if a standalone node can. Otherwise encodes them as a request to the leader.
-    fn submit(&self, is_retry: bool) -> Result<Submission, TableError> {
-        let content = self.content();
-        if self.tables.is_standalone() && content == Content::Change {
-            let change = self.as_change();
-            let size =
-                postcard::serialize_with_flavor(&change, Size::default()).unwrap_or(usize::MAX);
-            if size < TRANSACTION_BYTES_MAX
-                && let Some(written) = self.tables.write_standalone(self.view.group, change)
-            {
-                return Ok(Submission::Done(written));
-            }
-        }
+    /// Like `next_attempt`, but after repeated conflicts, first waits in the queue of the row that has changed.
+    async fn next_attempt_after_conflict(
+        &mut self,
+        reads: SnapshotReads,
+    ) -> Result<Source, TableError> {
+        // A refused commit does not say which row has changed, but a newer snapshot shows it.
+        let snapshot = self.next_attempt().await?;
+        let Some(stale_row) = reads.first_stale(&snapshot.view) else { return Ok(snapshot) };
+        let Some(row) = self.contention.note_stale_read_and_pick_queue(stale_row) else {
+            return Ok(snapshot);
+        };
 
-        // Encoding cannot fail: a `Vec` grows as needed, and all sequences in a `Change` have a known length.
-        let mut bytes =
-            postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
-        bytes.extend(self.command.iter().flatten());
-        if is_retry {
-            bytes.push(RETRY);
-        }
-        TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
-        Ok(Submission::Unsent { bytes: bytes.into(), content, kind: self.kind })
-    }
-}
-
-impl SnapshotReads {
-    /// The first read that is stale in `later`.
-    fn first_stale(&self, later: &View) -> Option<Contested> {
-        self.reads
-            .iter()
-            .find(|read| !later.rows.holds(self.index, read))
-            .map(|read| Contested::of(&read))
+        // The transactions ahead in the queue will outdate this snapshot, so free the memory, and take another afterwards.
+        drop(reads);
+        drop(snapshot);
+        self.contention.wait_in_queue(row).await?;
+        self.tables.source(self.guest_reads.rows()).await
     }
 }
