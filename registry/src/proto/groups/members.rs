@@ -132,7 +132,7 @@ impl Members {
     }
 
     /// Whether no members are left, not even on a lost node.
-    pub(super) fn has_no_parts(&self) -> bool {
+    pub(super) fn stores_nothing(&self) -> bool {
         self.parts.is_empty()
     }
 

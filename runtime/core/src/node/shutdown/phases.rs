@@ -2,8 +2,6 @@
 //!
 //! A phase runs the runtime's own step, and then the registered ones in the order of their names. The [`Schedule`] limits
 //! their time.
-//!
-//! `Node::at_stop` is not a phase: it concerns one actor, which a supervisor can stop at any time.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -57,7 +55,8 @@ const NAMES: [&str; Phase::Cleanup as usize] = [
 /// A step of a phase. It is a plain function, so it cannot keep its node in memory.
 type Step = fn(Node) -> BoxFuture<'static, ()>;
 
-/// The registered steps. They are an extension, so none begins after the node has released its resources.
+/// The registered steps. The node stores them among its extensions, which it drops at [`Phase::Released`], so no step
+/// begins after that.
 #[derive(Default)]
 struct Steps(Mutex<OrdMap<StepKey, Step>>);
 
@@ -71,12 +70,13 @@ struct StepKey {
 /// How far the shutdown has progressed.
 #[derive(Default)]
 pub(in crate::node) struct Progress {
-    /// The latest [`Phase`], or 0.
+    /// The number of the latest [`Phase`], or 0 before the shutdown.
     reached: AtomicU8,
-    /// The name of the latest step.
+    /// The name of the latest step, which the log shows if time runs out.
     pub(in crate::node) step: Mutex<&'static str>,
     /// The phase that the deadline has cut off.
     pub(in crate::node) late: OnceLock<&'static str>,
+    /// Decides how much of the shutdown time each phase may use.
     pub(in crate::node) schedule: Mutex<Schedule>,
     /// The instant from which the times of `schedule` count.
     pub(in crate::node) origin: OnceLock<Instant>,
@@ -90,6 +90,7 @@ impl Progress {
     /// The name of the phase in progress.
     pub(in crate::node) fn phase(&self) -> Option<&'static str> {
         let reached = usize::from(self.reached.load(Ordering::Acquire));
+        // Phases are numbered from 1.
         let index = reached.checked_sub(1)?;
         NAMES.get(index).copied()
     }
@@ -106,26 +107,15 @@ impl Node {
         self.extension(Steps::default).0.lock().insert(StepKey { phase, name }, step);
     }
 
-    /// Returns the name of the phase that the deadline of [`Node::shutdown_within`] has cut off, if any. The end of the drain
-    /// time does not count, because the remaining phases still run.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn late_phase(&self) -> Option<&'static str> {
-        self.0.progress.late.get().copied()
-    }
-
-    /// Advances the shutdown to a phase. Returns `false` if the phase had already been reached.
-    pub(crate) fn advance(&self, phase: Phase) -> bool {
-        let before = self.0.progress.reached.fetch_max(phase as u8, Ordering::AcqRel);
-        self.state_waiters().wake();
-        before < phase as u8
-    }
-
     /// Begins a phase, and runs the runtime's own step and then the registered ones.
-    pub(in crate::node) async fn run_phase(&self, phase: Phase, own: impl Future<Output = ()>) {
+    pub(in crate::node) async fn run_phase(
+        &self,
+        phase: Phase,
+        runtime_step: impl Future<Output = ()>,
+    ) {
         self.advance(phase);
         *self.0.progress.step.lock() = "runtime";
-        own.await;
+        runtime_step.await;
 
         // The steps are copied, because no lock may be held while they run.
         let steps = match self.find_extension::<Steps>() {
@@ -138,5 +128,20 @@ impl Node {
                 step(self.clone()).await;
             }
         }
+    }
+
+    /// Advances the shutdown to a phase. Returns `false` if the phase had already been reached.
+    pub(crate) fn advance(&self, phase: Phase) -> bool {
+        let before = self.0.progress.reached.fetch_max(phase as u8, Ordering::AcqRel);
+        self.state_waiters().wake();
+        before < phase as u8
+    }
+
+    /// Returns the name of the phase that the deadline of [`Node::shutdown_within`] has cut off, if any. The end of the drain
+    /// time does not count, because the remaining phases still run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn late_phase(&self) -> Option<&'static str> {
+        self.0.progress.late.get().copied()
     }
 }

@@ -1,0 +1,118 @@
+//! Opens a session with another node: exchanges greetings, which list each node's actor types, and reports the peer as up.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::Serialize;
+
+use super::{ProtocolViolation, SessionIngress};
+use crate::codec;
+use crate::diagnostics::problems::Problem;
+use crate::identity::NodeInstance;
+use crate::node::Node;
+use crate::node::types::PeerSchemas;
+use crate::remote::carrier::{Outlet, SessionInfo};
+use crate::remote::peer::Session;
+
+/// The runtime's side of the port to other nodes. A transport hands it sessions and envelopes.
+#[derive(Debug, Clone)]
+pub struct Ingress {
+    node: Node,
+}
+
+impl Ingress {
+    pub(crate) fn new(node: Node) -> Self {
+        Self { node }
+    }
+
+    /// The name and incarnation of this node.
+    #[must_use]
+    pub fn local(&self) -> &NodeInstance {
+        self.node.instance()
+    }
+
+    /// Returns this node's platform, bound to the current tokio runtime.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn platform(&self) -> crate::service::Platform {
+        self.node.platform().here()
+    }
+
+    /// The tasks that wait for a condition on this node's state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn state_waiters(&self) -> &crate::service::Waiters {
+        self.node.state_waiters()
+    }
+
+    /// See `Node::report_problem`.
+    #[doc(hidden)]
+    pub fn report_problem(&self, problem: Problem<'_>) {
+        self.node.report_problem(problem);
+    }
+
+    /// Returns the opaque bytes that the transport sends to the other side when a session opens. Every build can read
+    /// them.
+    #[must_use]
+    pub fn greeting(&self) -> Vec<u8> {
+        self.encoded(&self.node.types().schemas())
+    }
+
+    /// Like [`Ingress::greeting`], but adds each method's *check*, a fingerprint of all fields of its types. The peer must
+    /// speak version 8 of the session protocol. If both nodes send this greeting, they compare all fields of their messages.
+    #[must_use]
+    pub fn greeting_with_checks(&self) -> Vec<u8> {
+        let types = self.node.types();
+        self.encoded(&(types.schemas(), types.checks()))
+    }
+
+    fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        if let Err(error) = codec::append(greeting, &mut bytes) {
+            crate::report_error!(self.node, Problem::error("GreetingNotEncoded", "handshake", &error),
+                "cannot encode the list of actor types for the handshake",
+                target: "starlings_runtime::remote::ingress", node = %self.node.name(), %error);
+        }
+        bytes
+    }
+
+    /// Reports a new session. Subscribers have seen `NodeUp` when this returns; only then may envelopes be
+    /// delivered. The previous session with the same node must have been taken down.
+    ///
+    /// # Errors
+    /// Fails if the greeting cannot be decoded, or is that of a release that is too old to share a cluster with this one.
+    /// No session exists then, and no subscriber has seen `NodeUp`.
+    pub fn session_up(
+        &self,
+        info: SessionInfo,
+        outlet: Arc<dyn Outlet>,
+    ) -> Result<SessionIngress, ProtocolViolation> {
+        let schemas = PeerSchemas::decode(&info.greeting)
+            .map_err(|error| ProtocolViolation(format!("bad greeting: {error}")))?;
+        if !schemas.is_supported {
+            return Err(self.refuse_old_release(&info.peer));
+        }
+
+        let peer = self.node.peer(&info.peer);
+        let session = Session::new(outlet, schemas);
+        self.node.session_up(&peer, info.hidden, session);
+        Ok(SessionIngress {
+            node: self.node.clone(),
+            peer,
+            hidden: info.hidden,
+            is_open: Mutex::new(true),
+        })
+    }
+
+    /// Reports the problem. The transport logs the returned error, and passes it to the callers of `connect`.
+    fn refuse_old_release(&self, peer: &NodeInstance) -> ProtocolViolation {
+        let why = format!(
+            "{} runs Starlings 0.1.3 or earlier, which is too old for this node: upgrade every node to 0.1.4 before \
+             you start a later release",
+            peer.node
+        );
+        let problem = Problem::error("PeerTooOld", peer.node.as_str(), &why);
+        self.report_problem(problem.described("a node was refused because its release is too old"));
+        ProtocolViolation(why)
+    }
+}
