@@ -145,7 +145,7 @@ impl SessionIngress {
             // Remote spawns.
             Header::Spawn(request) => self.on_spawn(*request, None, check, payload),
             Header::SpawnChild(request, shutdown) => {
-                self.on_spawn(*request, Some(shutdown), check, payload)
+                self.on_spawn(*request, Some(shutdown), check, payload);
             }
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
                 // An actor may have been woken for this answer, so stop batching wake-ups.
