@@ -10,6 +10,8 @@
 //!
 //! Events share the queue with messages, so a `Down` follows the messages that were sent before it. A bounded tokio channel
 //! would need a semaphore operation for each message, and a second queue for events.
+//!
+//! Start with [`typed`], which declares the mailbox and moves its messages. This file has the operations that need no message type.
 
 mod arrived;
 mod contention;
@@ -17,25 +19,23 @@ mod guards;
 mod item;
 pub(crate) mod leftovers;
 pub(crate) mod postponed;
+mod pressure;
 pub(crate) mod queue;
 mod remote_backpressure;
-mod state;
+mod stopping;
 mod sync;
 mod typed;
 mod waiting_calls;
 mod waiting_senders;
 
-use std::sync::OnceLock;
-use std::task::Waker;
-
 pub(crate) use arrived::Arrived;
-use contention::Backoff;
 pub use item::Overflow;
-pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused, Traced};
+pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Origin, Refused, Traced};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
-use state::{Locked, State, StopRequest};
-use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
-pub(crate) use typed::Mailbox;
+use stopping::StopRequest;
+use sync::{MutexGuard, Ordering};
+pub(crate) use typed::{AnyMailbox, Mailbox};
+use typed::{Locked, State};
 
 use crate::actor::events::Info;
 use crate::drain::work_tracking::{Incoming, Inlet};
@@ -54,30 +54,6 @@ pub const REMOTE_BYTES_MAX: usize = 64 << 20;
 
 /// How many entries the queue may hold beyond its capacity before events that the actor did not ask for are dropped.
 const UNASKED_MAX: u64 = 65_536;
-
-/// `Q` is a queue of one message type, or `dyn AnyQueue`. The actor writes the first fields, and senders the last, so they
-/// are in different cache lines.
-#[repr(C)]
-pub(crate) struct Shared<Q: ?Sized> {
-    /// The number of messages handled so far. Only the actor writes it, and senders read it when the queue looks full.
-    handled: AtomicU64,
-    /// The number of messages that wait for their guard. Only the actor writes it.
-    postponed: AtomicU64,
-    /// Once `handled` reaches this value, the actor must check between messages for a stop request and for waiting
-    /// senders. It is written under the lock, and the actor reads it without the lock.
-    attention_at: AtomicU64,
-    capacity: u64,
-    backoff: Backoff,
-    overflow: Overflow,
-    /// The size of a slot of the queue.
-    slot_bytes: u16,
-    /// The waker of the actor's task. It is kept, because a clone for each wait would cost two atomic operations.
-    waker: OnceLock<Waker>,
-    locked: Mutex<Locked<Q>>,
-}
-
-/// A mailbox of any message type. A [`Mailbox`] dereferences to this, and adds the operations that move messages.
-pub(crate) type AnyMailbox = Shared<dyn AnyQueue>;
 
 type LockedQueue<'a> = MutexGuard<'a, Locked<dyn AnyQueue>>;
 
@@ -290,13 +266,6 @@ impl AnyMailbox {
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
         drop(locked);
         self.wake_if(was_waiting);
-    }
-
-    #[inline]
-    fn wake_if(&self, was_waiting: bool) {
-        if was_waiting && let Some(waker) = self.waker.get() {
-            waker.wake_by_ref();
-        }
     }
 
     /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.

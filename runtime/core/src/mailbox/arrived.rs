@@ -1,14 +1,49 @@
-//! Messages from another node that are decoded, and are about to enter a mailbox together.
+//! Appends the messages that have arrived together from another node, so that they share one lock and one wake-up.
 
-use super::Item;
+use super::{Arrival, Item, Locked, Mailbox, Verdict};
 use crate::mailbox::queue::Queue;
 use crate::panics::discard;
 
+/// Decoded messages that are about to enter a mailbox.
+///
 /// Each call arrives alone, so the first message needs no allocation. As in a [`Queue`], a panic in the `Drop` of a message
 /// is caught.
 pub(crate) struct Arrived<M> {
     first: Option<Item<M>>,
     rest: Queue<Item<M>>,
+}
+
+impl<M: Send + 'static> Mailbox<M> {
+    /// Moves messages from another node into the mailbox, even if there is no room. They stay in `messages` if the mailbox
+    /// has stopped accepting messages.
+    ///
+    /// The [`Verdict`] says what to do about the sending node: nothing (`Go`), pause it, or close its session for ignoring a pause.
+    pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
+        let mut locked = self.shared.locked.lock();
+        let Locked { state, queue } = &mut *locked;
+        let count = messages.len();
+        if state.refuses_messages || count == 0 {
+            // Nothing is queued, so there is no reason to pause the sender. The caller refuses what stays in `messages`.
+            return Verdict::Go;
+        }
+
+        // A method with a guard is full once the actor may postpone no more of its messages. The sending node must then
+        // pause that method, even if the mailbox has room.
+        let has_full_methods = state.has_full_methods();
+        let mut full_methods = Vec::new();
+        while let Some(item) = messages.pop() {
+            if has_full_methods && let Some(message) = item.message() {
+                state.note_if_full((self.guarded_method_of)(message), &mut full_methods);
+            }
+            queue.push_back(item);
+        }
+
+        let verdict = self.note_arrived(state, count, full_methods, arrival);
+        let was_waiting = std::mem::take(&mut state.is_actor_waiting);
+        drop(locked);
+        self.wake_if(was_waiting);
+        verdict
+    }
 }
 
 impl<M> Arrived<M> {

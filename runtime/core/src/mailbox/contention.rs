@@ -5,9 +5,9 @@
 //! The backoff adapts to the number of pushes in the meantime, so that most senders wait for only a push or two.
 //! Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
 
-use super::state::{Locked, State};
 use super::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
-use super::{Item, Mailbox, Shared};
+use super::typed::{Locked, Shared, State};
+use super::{Item, Mailbox};
 use crate::mailbox::queue::Queue;
 
 /// The shortest backoff, in processor pauses of about 20 to 50 ns each. It is 0 under loom, where a pause only lets

@@ -10,7 +10,7 @@ use std::task::Poll;
 
 use super::AnyMailbox;
 use super::remote_backpressure::Cause;
-use super::state::State;
+use super::typed::State;
 use super::waiting_senders::{WaitFor, WaitList, Waiter};
 
 #[derive(Debug, Default)]

@@ -80,6 +80,16 @@ impl<M> Item<M> {
     }
 }
 
+/// Where a message comes from.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Origin {
+    Local,
+    /// Another node. The encoded size counts against [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX).
+    Remote {
+        bytes: usize,
+    },
+}
+
 /// Why a message was refused. Each variant returns the message to the sender.
 #[derive(Debug)]
 pub(crate) enum Refused<M> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::AnyMailbox;
-use super::state::State;
+use super::typed::State;
 use super::waiting_senders::{WaitFor, WaitList};
 use crate::drain::work_tracking::Incoming;
 use crate::message::erased::ActorType;

@@ -18,6 +18,10 @@ fn poll<T>(future: impl Future<Output = T>, woken: &Arc<Woken>) -> Poll<T> {
     pin!(future).as_mut().poll(&mut Context::from_waker(&waker))
 }
 
+fn remote(bytes: usize) -> Origin {
+    Origin::Remote { bytes }
+}
+
 fn messages(batch: &mut Queue<Item<u32>>) -> Vec<u32> {
     std::iter::from_fn(|| batch.pop_front()).filter_map(Item::into_message).collect()
 }
@@ -170,19 +174,19 @@ fn bytes_of_other_nodes_are_bounded_but_one_message_is_always_taken() {
     let mailbox = Mailbox::new(100, Overflow::Refuse);
     let woken = Arc::default();
     let mut batch = Queue::default();
-    mailbox.push_with_policy(1, None, 2 * REMOTE_BYTES_MAX).unwrap();
-    assert!(matches!(mailbox.push_with_policy(2, None, 1), Err(Refused::Full(2))));
+    mailbox.push_with_policy(1, None, remote(2 * REMOTE_BYTES_MAX)).unwrap();
+    assert!(matches!(mailbox.push_with_policy(2, None, remote(1)), Err(Refused::Full(2))));
     mailbox.push(3, None).unwrap();
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     assert!(
-        matches!(mailbox.push_with_policy(2, None, 1), Err(Refused::Full(2))),
+        matches!(mailbox.push_with_policy(2, None, remote(1)), Err(Refused::Full(2))),
         "messages that are taken but not handled still count"
     );
     messages(&mut batch);
     assert!(poll(mailbox.take(&mut batch), &woken).is_pending());
-    mailbox.push_with_policy(4, None, REMOTE_BYTES_MAX - 1).unwrap();
-    mailbox.push_with_policy(5, None, 1).unwrap();
-    assert!(matches!(mailbox.push_with_policy(6, None, 1), Err(Refused::Full(6))));
+    mailbox.push_with_policy(4, None, remote(REMOTE_BYTES_MAX - 1)).unwrap();
+    mailbox.push_with_policy(5, None, remote(1)).unwrap();
+    assert!(matches!(mailbox.push_with_policy(6, None, remote(1)), Err(Refused::Full(6))));
 }
 
 /// Otherwise the mailbox would stay full for other nodes forever, even though it holds only two messages.
@@ -190,7 +194,8 @@ fn bytes_of_other_nodes_are_bounded_but_one_message_is_always_taken() {
 fn the_bytes_of_what_is_dropped_for_its_age_go_with_it() {
     let (mailbox, woken, mut batch) = mailbox(Overflow::DropOldest);
     for message in 0..100 {
-        let dropped = mailbox.push_with_policy(message, None, REMOTE_BYTES_MAX / 4).unwrap();
+        let dropped =
+            mailbox.push_with_policy(message, None, remote(REMOTE_BYTES_MAX / 4)).unwrap();
         assert_eq!(dropped, message.checked_sub(2));
     }
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());

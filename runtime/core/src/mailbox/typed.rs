@@ -1,25 +1,7 @@
-//! The operations of a mailbox that move messages. They are compiled for each message type, so they leave the rest to
-//! [`AnyMailbox`].
+//! A mailbox, and the way of a message through it.
 //!
-//! Senders append to the *queue* under a lock. The actor swaps the whole queue with its empty *batch*, and handles the batch
-//! outside the lock. Three running totals follow the messages: `pushed` into the queue, `taken` into a batch, and `handled`.
-//! The mailbox's length is `pushed - handled`, but local senders recount it only once `pushed` reaches `next_check_at`.
-//! Besides the capacity, which counts messages, `REMOTE_BYTES_MAX` limits the encoded size of those from other nodes.
-//!
-//! Within a batch, the actor checks for a stop request and for waiting senders only once `handled` reaches `attention_at`.
-//! That is `u64::MAX` while there is nothing to attend to.
-//!
-//! A *guard* is a condition on a method, whose messages the actor postpones until it holds. A method is *full* when no more
-//! of its messages may be postponed. There is then no room for that method, although there may be for others.
-//!
-//! There are three ways to push a message:
-//! - `try_push` is the fast path of local senders.
-//! - `push_with_policy`, in `overflow`, applies the overflow policy. It is their slow path, and also takes remote messages
-//!   that must not pause their sender, as when the policy drops messages.
-//! - `push_arrived` takes the other remote messages. If they fill the mailbox, the sending node is paused.
-//!
-//! Two flags shut a mailbox. `refuses_messages` turns senders away, but events still arrive, and a draining actor still
-//! handles its queue. `is_closed` means that the actor takes nothing more, so events are dropped. `close_with` sets both.
+//! Senders append to a queue under a lock. The actor takes the whole queue as its next batch, and handles that batch outside
+//! the lock. If the queue is empty, the actor waits, and the next sender wakes it.
 
 mod overflow;
 #[cfg(test)]
@@ -28,14 +10,17 @@ mod test_helpers;
 use std::future::poll_fn;
 use std::ops::Deref;
 use std::sync::OnceLock;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
+
+use coarsetime::Instant;
 
 use super::contention::Backoff;
-use super::state::{Locked, State, StopRequest};
-use super::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
-use super::{AnyMailbox, Arrival, Arrived, Item, Overflow, Shared, Verdict};
-use crate::lazy::SmallReason;
-use crate::mailbox::queue::Queue;
+use super::pressure::Pressure;
+use super::queue::Queue;
+use super::stopping::StopRequest;
+use super::sync::{AtomicU64, Mutex, MutexGuard};
+use super::{AnyQueue, Item, Overflow};
+use crate::lazy::{LazyBox, SmallReason};
 use crate::reason::ExitReason;
 
 /// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
@@ -43,24 +28,90 @@ const IDLE_SLOTS_MAX: usize = 32;
 
 /// The mailbox of an actor whose messages have the type `M`.
 ///
-/// `repr(C)` keeps `shared` first. Its count of handled messages is then next to `activity`, which precedes the mailbox in
-/// the actor's record. The actor writes both for each message, so they should share a cache line.
+/// ```text
+/// Mailbox
+/// └─ Shared       what is read without the lock
+///    └─ Locked    what the lock protects: the queue and its State
+/// ```
+///
+/// These structs are `repr(C)`, so that the fields that the actor writes for each message stay apart from those that senders
+/// write, in different cache lines.
 #[repr(C)]
 pub(crate) struct Mailbox<M> {
     pub(super) shared: Shared<Queue<Item<M>>>,
-    /// Returns the method that a message is for, if that method has a guard.
-    guarded_method_of: fn(&M) -> Option<usize>,
+    /// Returns the index of a message's method, if that method has a guard: a condition for which its messages wait.
+    pub(super) guarded_method_of: fn(&M) -> Option<usize>,
+}
+
+/// A [`Mailbox`] with its message type erased, so that its methods are compiled only once. Every `Mailbox` dereferences to it.
+pub(crate) type AnyMailbox = Shared<dyn AnyQueue>;
+
+/// The data that an actor shares with its senders. `Q` is the type of the queue.
+#[repr(C)]
+pub(crate) struct Shared<Q: ?Sized> {
+    /// How many messages the actor has handled. Only the actor writes it.
+    pub(super) handled: AtomicU64,
+    /// How many messages the actor has set aside until their guard holds. Only the actor writes it.
+    pub(super) postponed: AtomicU64,
+    /// Once `handled` reaches this value, the actor checks between messages for a stop request and for waiting senders. It
+    /// is written under the lock, and is `u64::MAX` while there is neither.
+    pub(super) attention_at: AtomicU64,
+
+    /// How many unhandled messages the mailbox holds.
+    pub(super) capacity: u64,
+    /// How long a sender spins if another holds the lock.
+    pub(super) backoff: Backoff,
+    /// What happens to a message that finds the mailbox full.
+    pub(super) overflow: Overflow,
+    /// The size of one item in the queue.
+    pub(super) slot_bytes: u16,
+    /// The waker of the actor's task. It is kept, because a clone for each wait would cost two atomic operations.
+    waker: OnceLock<Waker>,
+
+    pub(super) locked: Mutex<Locked<Q>>,
+}
+
+/// The data under a mailbox's lock.
+#[repr(C)]
+pub(super) struct Locked<Q: ?Sized> {
+    pub(super) state: State,
+    /// The messages, and events such as timers and exit signals, that the actor has not taken yet.
+    pub(super) queue: Q,
 }
 
 type LockedQueue<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
 
-impl<M: Send + 'static> Deref for Mailbox<M> {
-    type Target = AnyMailbox;
+/// The bookkeeping of the queue. The fields that every push touches come first, so that they share a cache line.
+#[repr(C)]
+pub(super) struct State {
+    /// How many messages were ever accepted and not evicted. The mailbox's length is `pushed - handled`.
+    pub(super) pushed: u64,
+    /// There is known to be room until `pushed` reaches this value, so senders need not read `handled` before then. Setting
+    /// it to 0 sends every push down the slow path.
+    pub(super) next_check_at: u64,
+    /// Whether the actor has found the queue empty, so that the next sender must wake it.
+    pub(super) is_actor_waiting: bool,
 
-    #[inline]
-    fn deref(&self) -> &AnyMailbox {
-        &self.shared
-    }
+    /// Whether new messages are refused. The actor may still be handling the queued ones, and events still arrive.
+    pub(super) refuses_messages: bool,
+    /// Whether the actor takes nothing more from the mailbox, so that events are dropped.
+    pub(super) is_closed: bool,
+    /// Whether the actor is exiting because it has handled everything that was queued.
+    pub(super) is_drained: bool,
+    /// Whether the actor has exited without handling a cast.
+    pub(super) has_left_cast: bool,
+
+    /// The value of `pushed` when the actor last took the queue.
+    pub(super) taken: u64,
+    /// When the first message of the queue arrived. The clock is coarse, because it is read under the lock.
+    pub(super) queued_at: Instant,
+    /// When the first message of the actor's current batch arrived.
+    pub(super) batch_queued_at: Instant,
+
+    /// The senders that wait for room, and the size of the messages from other nodes. It is allocated by the first write.
+    pub(super) pressure: LazyBox<Pressure>,
+    /// Whether the actor has been asked to stop, at once or after the queued messages.
+    pub(super) stop_request: StopRequest,
 }
 
 impl<M: Send + 'static> Mailbox<M> {
@@ -85,10 +136,10 @@ impl<M: Send + 'static> Mailbox<M> {
         Self { guarded_method_of, ..self }
     }
 
-    /// Appends an untraced local message if there is known to be room. Otherwise returns the message, for a path that
-    /// recounts the room, applies the overflow policy or waits in turn.
+    /// Appends a message from this node, if there is known to be room.
     ///
-    /// Method guards need no check here, because `next_check_at` is 0 while any method is full.
+    /// Otherwise returns the message. The sender then takes a slow path, such as [`Mailbox::push_with_policy`], which counts
+    /// the room again.
     #[inline]
     pub(crate) fn try_push(&self, message: M) -> Result<(), M> {
         let locked = match self.shared.locked.try_lock() {
@@ -110,61 +161,10 @@ impl<M: Send + 'static> Mailbox<M> {
     fn append(&self, mut locked: LockedQueue<'_, M>, message: Item<M>) {
         locked.state.note_pushed(1);
         locked.queue.push_back(message);
+
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
         drop(locked);
         self.wake_if(was_waiting);
-    }
-
-    /// Moves messages from another node into the mailbox, even if there is no room. They stay in `messages` if the mailbox
-    /// has stopped accepting messages.
-    ///
-    /// The [`Verdict`] says what to do about the sending node: nothing (`Go`), pause it, or close its session for ignoring a pause.
-    pub(crate) fn push_arrived(&self, messages: &mut Arrived<M>, arrival: &Arrival<'_>) -> Verdict {
-        let mut locked = self.shared.locked.lock();
-        let Locked { state, queue } = &mut *locked;
-        let count = messages.len();
-        if state.refuses_messages || count == 0 {
-            // Nothing is queued, so there is no reason to pause the sender. The caller refuses what stays in `messages`.
-            return Verdict::Go;
-        }
-
-        let has_full_methods = state.has_full_methods();
-        let mut full_methods = Vec::new();
-        while let Some(item) = messages.pop() {
-            if has_full_methods && let Some(message) = item.message() {
-                state.note_if_full((self.guarded_method_of)(message), &mut full_methods);
-            }
-            queue.push_back(item);
-        }
-
-        let verdict = self.note_arrived(state, count, full_methods, arrival);
-        let was_waiting = std::mem::take(&mut state.is_actor_waiting);
-        drop(locked);
-        self.wake_if(was_waiting);
-        verdict
-    }
-
-    /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
-    /// actor has to stop.
-    ///
-    /// Only the actor's own task calls this.
-    #[inline]
-    pub(crate) fn poll_take(
-        &self,
-        batch: &mut Queue<Item<M>>,
-        task: &Context<'_>,
-    ) -> Poll<Result<(), SmallReason>> {
-        let mut locked = self.shared.locked.lock();
-        let Locked { state, queue } = &mut *locked;
-        if state.may_have_waiters_or_remote_bytes()
-            || !matches!(state.stop_request, StopRequest::No)
-        {
-            return self.take_slow_path(locked, batch, task);
-        }
-
-        let has_items = !queue.is_empty();
-        self.begin_batch_or_wait(state, has_items, task);
-        Self::swap_or_shrink(has_items, queue, batch)
     }
 
     /// Awaits [`Mailbox::poll_take`]. It is cancel safe, because nothing is taken until the future completes.
@@ -175,7 +175,51 @@ impl<M: Send + 'static> Mailbox<M> {
         poll_fn(move |task| self.poll_take(batch, task).map_err(|reason| reason.to_reason()))
     }
 
-    /// The slow path of [`Mailbox::poll_take`], which also obeys a stop request, counts remote bytes and wakes senders.
+    /// Waits for messages, and moves them all into `batch`, which must be empty. Fails with the exit reason if the actor has
+    /// to stop.
+    ///
+    /// Only the actor's own task calls this.
+    #[inline]
+    pub(crate) fn poll_take(
+        &self,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let mut locked = self.shared.locked.lock();
+        if locked.state.pressure.is_set() || locked.state.is_asked_to_stop() {
+            return self.take_slow_path(locked, batch, task);
+        }
+
+        self.take_queue(&mut locked, batch, task)
+    }
+
+    /// Makes the queue the actor's next batch. If it is empty, the actor goes idle instead.
+    #[inline(always)]
+    fn take_queue(
+        &self,
+        locked: &mut Locked<Queue<Item<M>>>,
+        batch: &mut Queue<Item<M>>,
+        task: &Context<'_>,
+    ) -> Poll<Result<(), SmallReason>> {
+        let Locked { state, queue } = locked;
+        state.batch_queued_at = state.queued_at;
+        state.taken = state.pushed;
+
+        if queue.is_empty() {
+            state.is_actor_waiting = true;
+            self.register_waker(task);
+            queue.shrink(IDLE_SLOTS_MAX);
+            batch.shrink(IDLE_SLOTS_MAX);
+            return Poll::Pending;
+        }
+
+        // The senders get the empty batch as their queue, so its allocation is reused.
+        state.is_actor_waiting = false;
+        std::mem::swap(queue, batch);
+        Poll::Ready(Ok(()))
+    }
+
+    /// Like [`Mailbox::take_queue`], but first obeys a stop request, and afterwards wakes the senders for which there is room.
     #[inline(never)]
     fn take_slow_path(
         &self,
@@ -183,85 +227,90 @@ impl<M: Send + 'static> Mailbox<M> {
         batch: &mut Queue<Item<M>>,
         task: &Context<'_>,
     ) -> Poll<Result<(), SmallReason>> {
-        let Locked { state, queue } = &mut *locked;
-        let has_items = !queue.is_empty();
-        if !matches!(state.stop_request, StopRequest::No)
-            && let Some(reason) = state.take_exit_reason(has_items)
+        let has_queued = !locked.queue.is_empty();
+        if locked.state.is_asked_to_stop()
+            && let Some(reason) = locked.state.take_exit_reason(has_queued)
         {
-            state.is_closed = true;
+            locked.state.is_closed = true;
             return Poll::Ready(Err(reason));
         }
 
-        state.move_queue_bytes_to_batch();
-        self.begin_batch_or_wait(state, has_items, task);
-        let has_waiters = !state.pressure.waiting.is_empty();
-        let wakeups = if has_waiters { Some(self.take_waiters_for_batch(state)) } else { None };
+        // Messages from other nodes count against a byte limit until they are handled, so their size moves with them.
+        locked.state.move_queue_bytes_to_batch();
+        let polled = self.take_queue(&mut locked, batch, task);
 
-        let taken = Self::swap_or_shrink(has_items, queue, batch);
-        drop(locked);
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
+        if !locked.state.pressure.waiting.is_empty() {
+            let senders = self.take_waiters_for_batch(&mut locked.state);
+            drop(locked);
+            senders.wake(self);
         }
-        taken
+        polled
     }
+}
 
-    /// Makes the queue the next batch. If there is nothing to take, frees the memory that an idle actor does not need.
+impl<M: Send + 'static> Deref for Mailbox<M> {
+    type Target = AnyMailbox;
+
     #[inline]
-    fn swap_or_shrink(
-        has_items: bool,
-        queue: &mut Queue<Item<M>>,
-        batch: &mut Queue<Item<M>>,
-    ) -> Poll<Result<(), SmallReason>> {
-        if has_items {
-            std::mem::swap(queue, batch);
-            return Poll::Ready(Ok(()));
-        }
-
-        queue.shrink(IDLE_SLOTS_MAX);
-        batch.shrink(IDLE_SLOTS_MAX);
-        Poll::Pending
-    }
-
-    /// Refuses all further messages and events, and passes the queued ones to `take`, unless there are none. Returns how many
-    /// accepted messages the actor has not begun.
-    pub(crate) fn close_with(&self, take: impl FnOnce(&mut Queue<Item<M>>)) -> u64 {
-        let mut locked = self.shared.locked.lock();
-        let unhandled = self.note_closed(&mut locked.state);
-        let wakeups = locked.state.take_waiting();
-        let mut queue = std::mem::take(&mut locked.queue);
-        drop(locked);
-
-        if !queue.is_empty() {
-            take(&mut queue);
-        }
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
-        }
-        unhandled
+    fn deref(&self) -> &AnyMailbox {
+        &self.shared
     }
 }
 
 impl AnyMailbox {
-    /// Records that the actor takes the queue, or begins to wait because that is empty.
+    /// Stores the actor's waker. The first one stays valid, because only the actor's own task takes from the mailbox.
     #[inline]
-    fn begin_batch_or_wait(&self, state: &mut State, has_items: bool, task: &Context<'_>) {
-        state.batch_queued_at = state.queued_at;
-        state.taken = state.pushed;
-        state.is_actor_waiting = !has_items;
-        if !has_items {
-            // Setting the waker once is enough, because only the actor's own task takes from this mailbox.
-            self.waker.get_or_init(|| task.waker().clone());
+    fn register_waker(&self, task: &Context<'_>) {
+        self.waker.get_or_init(|| task.waker().clone());
+    }
+
+    /// Wakes the actor if it was waiting. Release the lock first, because the actor is about to need it.
+    #[inline]
+    pub(super) fn wake_if(&self, was_waiting: bool) {
+        if was_waiting && let Some(waker) = self.waker.get() {
+            waker.wake_by_ref();
+        }
+    }
+}
+
+impl State {
+    /// The state of a mailbox that holds `capacity` messages.
+    #[inline]
+    fn new(capacity: u64) -> Self {
+        Self {
+            pushed: 0,
+            next_check_at: capacity,
+            is_actor_waiting: false,
+            refuses_messages: false,
+            is_closed: false,
+            is_drained: false,
+            has_left_cast: false,
+            taken: 0,
+            queued_at: Instant::from_ticks(0),
+            batch_queued_at: Instant::from_ticks(0),
+            pressure: LazyBox::default(),
+            stop_request: StopRequest::No,
         }
     }
 
-    /// Marks the mailbox as closed, and returns how many accepted messages the actor has not begun.
+    /// Whether a sender must check for room, instead of relying on the result of the last check.
     #[inline]
-    fn note_closed(&self, state: &mut State) -> u64 {
-        state.is_closed = true;
-        state.refuses_messages = true;
-        state.is_actor_waiting = false;
+    fn is_room_check_due(&self) -> bool {
+        self.pushed >= self.next_check_at
+    }
 
-        let unhandled = state.pushed.saturating_sub(self.handled());
-        unhandled + self.postponed.load(Ordering::Relaxed)
+    /// Records that `count` messages are added to the queue. `count` must be at least 1.
+    #[inline]
+    pub(super) fn note_pushed(&mut self, count: usize) {
+        if self.queued() == 0 {
+            self.queued_at = Instant::now_without_cache_update();
+        }
+        self.pushed += count as u64;
+    }
+
+    /// Returns the number of messages in the queue, not counting events.
+    #[inline]
+    pub(super) fn queued(&self) -> u64 {
+        self.pushed - self.taken
     }
 }

@@ -3,7 +3,7 @@
 //! A waiting cast holds up its sender, but the sender of a call may go on to send more.
 
 use super::AnyMailbox;
-use super::state::State;
+use super::typed::State;
 use crate::diagnostics::trace::TraceContext;
 use crate::message::erased::AnyMessage;
 

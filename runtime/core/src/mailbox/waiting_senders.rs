@@ -16,8 +16,8 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use super::remote_backpressure::Paused;
-use super::state::State;
 use super::sync::Ordering;
+use super::typed::State;
 use super::{AnyMailbox, AnyQueue, Refused};
 use crate::diagnostics::trace::TraceContext;
 use crate::drain::work_tracking::Incoming;

@@ -19,7 +19,7 @@ use crate::diagnostics::trace::TraceContext;
 use crate::error::{CallError, CastError};
 use crate::interface::table::Implementation;
 use crate::mailbox::queue::Queue;
-use crate::mailbox::{AnyQueue, Item, Overflow, Refused};
+use crate::mailbox::{AnyQueue, Item, Origin, Overflow, Refused};
 use crate::node::Node;
 use crate::remote::evolving::{self, Reader};
 use crate::remote::peer::Peer;
@@ -306,7 +306,7 @@ impl<A: Actor> AnyMessage for Typed<A> {
             return Err(Refused::Closed(()));
         };
 
-        let (message, refused) = match cell.offer(self.take(), 0) {
+        let (message, refused) = match cell.offer(self.take(), Origin::Local) {
             Ok(()) => return Ok(()),
             Err(Refused::Full(message)) => (message, Refused::Full(())),
             Err(Refused::Closed(message)) => (message, Refused::Closed(())),

@@ -9,7 +9,7 @@ use crate::codec::{Check, Encoding, MethodKey};
 use crate::diagnostics::problems::Loss;
 use crate::error::CallError;
 use crate::interface::table::Found;
-use crate::mailbox::{Arrival, Arrived, Item, Overflow, Verdict};
+use crate::mailbox::{Arrival, Arrived, Item, Origin, Overflow, Verdict};
 use crate::message::erased::{self, ActorType, AnyMessage, DECODERS_PER_METHOD};
 use crate::node::Node;
 use crate::remote::backpressure::ReceiverKey;
@@ -61,7 +61,7 @@ impl<A: Actor> ActorCell<A> {
             // Such a delivery has a single message, to which the overflow policy applies.
             if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
-                && let Err(refused) = self.offer(message, bytes)
+                && let Err(refused) = self.offer(message, Origin::Remote { bytes })
             {
                 (delivery.on_refused)(self.refused(refused).into());
             }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::locator::{Location, Retry, Vacancy};
 use super::returns::Receipt;
-use super::router::{Instance, Router, Unsent};
+use super::router::{Attempt, Instance, Router, Unsent};
 use super::wait_clock::Stamp;
 use crate::error::CastError;
 use crate::mailbox::Fill;
@@ -119,20 +119,23 @@ impl Pool {
 
 /// Casting.
 impl Pool {
-    /// Returns `None` if the cast must be queued.
+    /// Sends a cast to a member, if one is open and no earlier cast is queued.
     pub(super) fn send_directly(
         &self,
         router: &Arc<Router>,
         message: &mut dyn AnyMessage,
-    ) -> Option<Result<(), Unsent>> {
+    ) -> Attempt {
         if router.route.lock().is_driven() {
-            return None;
+            return Attempt::MustQueue;
         }
 
         let lane = LaneKey::of_sender().for_receiver_type(router.context.actor);
-        match self.offer(router, message, lane, None)?.sent {
-            Err(Unsent::Closed) => None,
-            other => Some(other),
+        let Some(offer) = self.offer(router, message, lane, None) else {
+            return Attempt::MustQueue;
+        };
+        match offer.sent {
+            Err(Unsent::Closed) => Attempt::MustQueue,
+            result => Attempt::Done(result),
         }
     }
 

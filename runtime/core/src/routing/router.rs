@@ -1,58 +1,58 @@
-//! The router of one address.
+//! The router of one address, and its decision to send a cast at once or to queue it.
 //!
-//! An *address* is a destination that outlives its actor: a key, a name, a supervised child or a process group. An *instance*
-//! is one run of an actor at that address, and the *binding* is the router's record of the instance to which it sends.
-//! A *sent call* is one whose caller continues without awaiting it, so the caller's later messages must not overtake it.
-//!
-//! A cast takes this path:
-//! 1. If the router is bound to a started instance and nothing is queued, the sender sends the cast directly (`cast`).
-//! 2. Otherwise the sender queues the cast (`queue`). A task, the *driver*, locates an instance, binds to it, and sends the cast.
-//! 3. If the instance's mailbox has closed, the cast returns to the router, and waits for the next instance.
-//!
-//! A cast that the router gives up on is reported as a *dead letter*. The path of a caller is in `lookup`.
+//! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
+//! router sends casts straight to the current instance. While there is none, it queues them, and a background task, the
+//! [driver](super::driver), finds the next instance and sends them in order.
 
-mod cast;
+mod cast_wait;
+mod casting;
 mod instance;
 mod lookup;
 mod queue;
+mod send;
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use parking_lot::{Mutex, MutexGuard};
 
-pub(super) use self::cast::Unsent;
+pub(super) use self::casting::Casting;
 pub(super) use self::instance::{Binding, Instance};
 pub(super) use self::queue::Queued;
 use super::address::Context;
-use super::budget::Share;
 use super::caller::Caller;
-use super::dead_letters::DeadLetterReason;
-use super::error::RefError;
 use super::fixed::Fixed;
 use super::pool::Pool;
 use super::returns::Receipt;
 use super::sent_calls::LatestCalls;
-use super::wait_clock::WaitClock;
+use crate::diagnostics::problems::Loss;
+use crate::error::CastError;
+use crate::message::erased::AnyMessage;
+use crate::pid::AnyPid;
 use crate::proto::routing::Route;
+use crate::remote::carrier::LaneKey;
 
 /// Sends the messages of all local senders to one address.
 pub(crate) struct Router {
+    /// What the routers of one namespace share: the node, the actor type, and the locator, which finds instances.
     pub(super) context: Arc<Context>,
+    /// The address within that namespace, such as the key or the name.
     pub(super) key: Arc<str>,
+    /// How many instances the address has.
     pub(super) mode: Mode,
+    /// The current instance, and the queue of messages that wait for one.
     pub(super) route: Mutex<ActiveRoute>,
-    /// Set by the first cast. A router that only serves calls does not need it.
+    /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     casting: OnceLock<Casting>,
-    /// Set by the first call that is sent or forwarded.
+
+    /// The open calls that are the latest message of their sender. Only those can be retried without breaking its order.
     pub(super) latest_calls: OnceLock<Arc<LatestCalls>>,
-    /// Whether a call has had the chance to be *relayed*: sent to the key's host, which passes it to the instance. That saves
-    /// the round trip that asks for the pid. Only the first call may be relayed, so that the host is no bottleneck.
+    /// Whether [`Router::relay`], a shortcut that only the first call may take, has been tried.
     has_relayed: AtomicBool,
 }
 
-/// The state machine that keeps the messages in order, with the types that a running node uses.
+/// The state machine that keeps messages in order. It holds the current instance ([`Binding`]), the [`Receipt`] for the last
+/// cast to another node, the [`Queued`] casts, and each [`Caller`] that waits behind them.
 pub(super) type ActiveRoute = Route<Arc<Binding>, Receipt, Queued, Caller>;
 
 /// How many instances an address has.
@@ -65,20 +65,24 @@ pub(super) enum Mode {
     Fixed(Box<Fixed>),
 }
 
-/// The state that a router needs only for casts.
-pub(super) struct Casting {
-    /// Identifies the router in a [`ReturnAddress`](super::returns::ReturnAddress).
-    id: u64,
-    /// This router's part of the limit on queued casts.
-    share: Arc<Share>,
-    /// Measures how long the address has had neither an instance nor a supervisor. Casts expire by this clock.
-    pub(super) clock: Mutex<WaitClock>,
-    /// Tells the driver to check again whether its casts may keep waiting.
-    pub(super) supervision_changed: Notify,
-    /// Notified when the driver begins to wait for an `init`.
-    starting: Notify,
-    /// How often the queue was dropped because its child was removed. Each time, the waiting senders fail.
-    pub(super) removal_count: AtomicU64,
+/// The outcome of an attempt to send a cast.
+pub(super) enum Attempt {
+    /// The cast was accepted, or has failed.
+    Done(Result<(), Unsent>),
+    /// No instance can take the cast yet.
+    MustQueue,
+}
+
+/// Why a cast was not sent.
+pub(super) enum Unsent {
+    /// The mailbox, or the connection to its node, is full.
+    Full,
+    /// The router's own queue is full.
+    QueueFull,
+    /// The instance accepts no more messages.
+    Closed,
+    /// No instance would accept the cast.
+    Invalid(CastError),
 }
 
 impl Router {
@@ -94,94 +98,122 @@ impl Router {
         }
     }
 
+    /// Sends or queues a cast, without waiting. The message is moved out of `message` if a local mailbox or the queue takes it.
+    pub(crate) fn cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
+        // A pid has no next instance, so there is nothing to queue for.
+        if let Mode::Fixed(fixed) = &self.mode {
+            return fixed.cast(message);
+        }
+
+        match self.send_or_enqueue(message) {
+            Ok(()) => Ok(()),
+            Err(unsent) => Err(self.refuse(message, unsent)),
+        }
+    }
+
+    fn send_or_enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        match self.send_directly(message) {
+            Attempt::Done(result) => result,
+            Attempt::MustQueue => self.enqueue(message),
+        }
+    }
+
+    /// Sends a cast to the current instance, if that is running and no earlier message is queued.
+    fn send_directly(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Attempt {
+        if let Some(pool) = self.pool() {
+            return pool.send_directly(self, message);
+        }
+
+        // A retry of this sender's previous call would arrive after this cast, out of order.
+        self.forget_latest_call();
+
+        let route = self.lock_current();
+        let Some(binding) = route.direct().cloned() else {
+            // No instance is known, or the driver is still sending earlier messages.
+            return Attempt::MustQueue;
+        };
+        if binding.is_starting() {
+            // The instance's `init` may still fail.
+            return Attempt::MustQueue;
+        }
+
+        // Each sender keeps to one lane, an ordered stream within the connection to another node.
+        let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
+        let queued_since = None;
+        match self.send(route, &binding.instance, message, lane, queued_since) {
+            Err(Unsent::Closed) => {
+                // The instance is exiting or unreachable, so the cast waits for the next one.
+                self.unbind(binding.instance.pid());
+                Attempt::MustQueue
+            }
+            result => Attempt::Done(result),
+        }
+    }
+
+    /// Locks the route, and brings its instance up to date as far as that is possible without waiting.
+    pub(super) fn lock_current(&self) -> MutexGuard<'_, ActiveRoute> {
+        let mut route = self.route.lock();
+        let locator = &self.context.locator;
+        if let Some(binding) = route.target()
+            && !locator.is_current(&self.key, &binding.location)
+        {
+            route.unbind();
+        }
+
+        // Another node sends back the casts that reach a closed mailbox. A message to a new instance could overtake those,
+        // so the route changes instances only once every earlier cast is known to be in a mailbox.
+        if route.target().is_none()
+            && route.is_settled(Receipt::is_confirmed)
+            && let Some(location) = locator.locate_now(&self.key)
+        {
+            route.offer(self.bind(location));
+        }
+        route
+    }
+
+    /// Forgets the current instance if it is this one.
+    fn unbind(&self, pid: &AnyPid) {
+        let mut route = self.route.lock();
+        if route.target().is_some_and(|binding| binding.instance.pid() == pid) {
+            route.unbind();
+        }
+    }
+
+    /// Accepts a cast into the queue, and starts the driver unless it is running.
+    fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        let metadata = self.reserve_room(message)?;
+
+        // Check for a shutdown under the lock, so that the shutdown finds every cast that was accepted.
+        let mut route = self.route.lock();
+        if self.context.is_closed() {
+            return Err(Unsent::Closed);
+        }
+
+        route.enqueue(Queued { message: message.boxed(), metadata });
+        self.drive(route);
+        Ok(())
+    }
+
+    /// Drops a cast that was not accepted, and returns the error for its sender.
+    #[cold]
+    fn refuse(&self, message: &mut dyn AnyMessage, unsent: Unsent) -> CastError {
+        message.discard();
+
+        match unsent {
+            Unsent::Full | Unsent::QueueFull => {
+                let actor = (message.actor_type().name)();
+                let address = self.context.address_of(&self.key);
+                self.context.node.report_problem(Loss::MailboxFull.problem(actor, &address));
+                CastError::Overloaded
+            }
+            Unsent::Closed => CastError::NoProc,
+            Unsent::Invalid(error) => error,
+        }
+    }
+
+    /// Returns the pool of members, if the address is a process group.
     pub(super) fn pool(&self) -> Option<&Pool> {
         if let Mode::Pool(pool) = &self.mode { Some(pool) } else { None }
-    }
-
-    /// Returns the state for casts. Its creation lists the router, so that returned casts and a shutdown can find it.
-    pub(super) fn casting(self: &Arc<Self>) -> &Casting {
-        self.casting.get_or_init(|| Casting {
-            id: self.context.register(Arc::downgrade(self)),
-            share: Share::of(&self.context.budget),
-            clock: Mutex::default(),
-            supervision_changed: Notify::new(),
-            starting: Notify::new(),
-            removal_count: AtomicU64::new(0),
-        })
-    }
-
-    /// The error of a call that has found no instance in time.
-    pub(super) fn unavailable(&self) -> RefError {
-        RefError::Unavailable(self.context.address_of(&self.key))
-    }
-
-    /// Whether the router can be dropped without losing a cast.
-    pub(super) fn is_settled(&self) -> bool {
-        self.pool().is_none_or(Pool::is_settled)
-            && self.route.lock().is_settled(Receipt::is_confirmed)
-    }
-
-    /// How many casts are queued.
-    pub(super) fn queued(&self) -> usize {
-        self.route.lock().queued()
-    }
-
-    /// How many casts and sent calls are queued for an address that some node can host.
-    pub(super) fn deliverable(&self) -> usize {
-        let route = self.route.lock();
-        let sent_calls = route
-            .callers()
-            .filter(|caller| matches!(caller, Caller::Sent(_)) && !caller.is_closed())
-            .count();
-        let queued = route.queued() + sent_calls;
-        drop(route);
-
-        if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
-    }
-
-    /// Wakes the actors that wait at this router, because the `init` that has begun may in turn wait for one of them.
-    ///
-    /// To avoid that deadlock, an actor that waits for room may queue extra casts. An actor that only asks for the pid
-    /// skips the queue, and so does the starting instance itself.
-    pub(super) fn note_starting(self: &Arc<Self>) {
-        self.casting().starting.notify_waiters();
-    }
-
-    /// Wakes the senders that still wait for room after the queue has emptied. Each cast that leaves the queue wakes only one
-    /// sender, so some remain if there were more senders than casts.
-    pub(super) async fn wake_remaining_senders(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.share.wake_remaining().await;
-        }
-    }
-
-    /// Makes the driver check again whether its casts may keep waiting.
-    pub(super) fn wake_driver(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.supervision_changed.notify_waiters();
-        }
-    }
-
-    /// Makes the accepted casts expire as soon as the address has neither an instance nor a supervisor.
-    pub(super) fn on_child_removed(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.clock.lock().note_removal();
-        }
-        self.wake_driver();
-    }
-
-    /// Drops the queued casts and callers, because the node shuts down.
-    pub(super) fn abandon(&self) {
-        let casts = self.route.lock().take_casts();
-        // Dropping a caller wakes it to try again. Holding the callers until the end does that outside of the lock, and
-        // after the casts have become dead letters.
-        let _callers = self.route.lock().take_callers();
-        self.drop_casts(casts, &DeadLetterReason::Shutdown);
-
-        self.wake_driver();
-        if let Some(casting) = self.casting.get() {
-            casting.share.wake_all();
-        }
     }
 }
 
@@ -190,6 +222,8 @@ impl Drop for Router {
         if let Mode::Fixed(fixed) = &self.mode {
             fixed.on_dropped(&self.context.node);
         }
+
+        // The node lists each router that has cast, so that it can find their queues.
         if let Some(casting) = self.casting.get() {
             self.context.unregister(casting.id);
         }

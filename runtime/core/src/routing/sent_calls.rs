@@ -34,9 +34,10 @@ impl Router {
         SentCall { latest, lane, number }
     }
 
-    /// Records a cast or an awaited call of the current sender. Call this before the route is locked for that message.
+    /// Unlists the current sender's call, because a cast or an awaited call follows it. Call this before the route is locked
+    /// for that message.
     #[inline]
-    pub(super) fn note_message(&self) {
+    pub(super) fn forget_latest_call(&self) {
         if let Some(latest) = self.latest_calls.get() {
             latest.forget_sender();
         }

@@ -18,7 +18,7 @@ use crate::drain::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::error::{CallError, CastError};
 use crate::hosting::backlog::{self, Part};
 use crate::interface::adapter::Lent;
-use crate::mailbox::{AnyMailbox, Fill, Mailbox, Overflow, Refused, Verdict};
+use crate::mailbox::{AnyMailbox, Fill, Mailbox, Origin, Overflow, Refused, Verdict};
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::{catch_panic, discard};
@@ -102,20 +102,20 @@ impl<A: Actor> ActorCell<A> {
 
     #[inline(never)]
     fn push_slow_path(&self, message: A::Message) -> Result<(), CastError> {
-        match self.offer(message, 0) {
+        match self.offer(message, Origin::Local) {
             Ok(()) => Ok(()),
             Err(refused) => Err(self.refused(refused)),
         }
     }
 
-    /// Like [`ActorCell::push`], but returns a refused message. `bytes` is the size of a message from another node.
+    /// Like [`ActorCell::push`], but returns a refused message.
     #[inline]
     pub(crate) fn offer(
         &self,
         message: A::Message,
-        bytes: usize,
+        origin: Origin,
     ) -> Result<(), Refused<A::Message>> {
-        match self.mailbox.push_with_policy(message, self.trace(), bytes) {
+        match self.mailbox.push_with_policy(message, self.trace(), origin) {
             Ok(None) => Ok(()),
             Ok(Some(dropped)) => {
                 self.any().drop_message(&mut Typed::<A>::new(dropped));
@@ -140,7 +140,7 @@ impl<A: Actor> ActorCell<A> {
         self: &Arc<Self>,
         message: A::Message,
     ) -> Result<Option<Pushing>, CastError> {
-        let (message, error) = match self.offer(message, 0) {
+        let (message, error) = match self.offer(message, Origin::Local) {
             Ok(()) => return Ok(None),
             Err(Refused::Full(message)) => (message, CastError::Overloaded),
             Err(Refused::Closed(message)) => (message, CastError::NoProc),

@@ -5,11 +5,10 @@
 //!
 //! Nothing here waits. Under `Overflow::Wait` the message is refused, and a sender that can wait does so in `waiting_senders`.
 
-use super::{LockedQueue, Mailbox};
+use super::{LockedQueue, Mailbox, State};
 use crate::diagnostics::trace::TraceContext;
 use crate::drain::work_tracking::Incoming;
-use crate::mailbox::state::State;
-use crate::mailbox::{AnyMailbox, Dropped, Item, Overflow, Refused};
+use crate::mailbox::{AnyMailbox, Dropped, Item, Origin, Overflow, Refused};
 
 /// What happens to a new message.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,12 +25,12 @@ enum Admission {
 
 impl<M: Send + 'static> Mailbox<M> {
     /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
-    /// message. `bytes` is the encoded size of a message from another node, and otherwise 0.
+    /// message.
     pub(crate) fn push_with_policy(
         &self,
         message: M,
         trace: Option<TraceContext>,
-        bytes: usize,
+        origin: Origin,
     ) -> Result<Dropped<M>, Refused<M>> {
         let mut locked = match self.shared.locked.try_lock() {
             Some(locked) => locked,
@@ -42,9 +41,8 @@ impl<M: Send + 'static> Mailbox<M> {
             return Err(Refused::Closed(message));
         }
 
-        let is_remote = bytes > 0;
-        if is_remote || state.is_room_check_due() {
-            let admission = self.admit(state, (self.guarded_method_of)(&message), bytes as u64);
+        if matches!(origin, Origin::Remote { .. }) || state.is_room_check_due() {
+            let admission = self.admit(state, (self.guarded_method_of)(&message), origin);
             if admission != Admission::Append {
                 return self.push_when_full(locked, message, trace, admission);
             }
@@ -82,10 +80,13 @@ impl<M: Send + 'static> Mailbox<M> {
 impl AnyMailbox {
     /// Decides what happens to a message for which there may be no room, and updates the counts accordingly.
     #[cold]
-    fn admit(&self, state: &mut State, method: Option<usize>, bytes: u64) -> Admission {
-        let is_remote = bytes > 0;
+    fn admit(&self, state: &mut State, method: Option<usize>, origin: Origin) -> Admission {
+        let (incoming, bytes) = match origin {
+            Origin::Local => (Incoming::Local, 0),
+            Origin::Remote { bytes } => (Incoming::Remote, bytes as u64),
+        };
         // A drain watches mailboxes to learn of new work.
-        state.tell_watches(if is_remote { Incoming::Remote } else { Incoming::Local });
+        state.tell_watches(incoming);
 
         let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
         if has_room_for_bytes && self.has_room_for(method, state) {

@@ -3,7 +3,7 @@
 use super::Mailbox;
 use crate::diagnostics::trace::TraceContext;
 use crate::mailbox::queue::Queue;
-use crate::mailbox::{Arrival, Arrived, Dropped, Item, Refused, Verdict};
+use crate::mailbox::{Arrival, Arrived, Dropped, Item, Origin, Refused, Verdict};
 
 impl<M: Send + 'static> Mailbox<M> {
     pub(in crate::mailbox) fn push(
@@ -11,7 +11,7 @@ impl<M: Send + 'static> Mailbox<M> {
         message: M,
         trace: Option<TraceContext>,
     ) -> Result<Dropped<M>, Refused<M>> {
-        self.push_with_policy(message, trace, 0)
+        self.push_with_policy(message, trace, Origin::Local)
     }
 
     pub(in crate::mailbox) fn push_all(

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
-use parking_lot::MutexGuard;
 use tokio::sync::oneshot;
 
 use super::instance::{Binding, Instance};
-use super::{ActiveRoute, Mode, Router};
+use super::{Mode, Router};
 use crate::diagnostics::awaiting::Callee;
 use crate::message::erased::AnyMessage;
 use crate::pid::AnyPid;
@@ -42,29 +41,9 @@ enum Purpose {
 }
 
 impl Router {
-    /// Locks the route, and forgets an instance that is out of date.
-    pub(in crate::routing) fn lock_current(&self) -> MutexGuard<'_, ActiveRoute> {
-        let mut route = self.route.lock();
-        let locator = &self.context.locator;
-        if let Some(bound) = route.target()
-            && !locator.is_current(&self.key, &bound.location)
-        {
-            route.unbind();
-        }
-
-        // While the old instance may still return casts, a message to a new one could overtake them.
-        if route.target().is_none()
-            && route.is_settled(Receipt::is_confirmed)
-            && let Some(location) = locator.locate_now(&self.key)
-        {
-            route.offer(self.bind(location));
-        }
-        route
-    }
-
     /// The pid to which a caller may send at once, if there is one.
     pub(in crate::routing) fn pid_now(&self, need: Need) -> Option<Instance> {
-        self.note_message();
+        self.forget_latest_call();
         let bound = self.lock_current().direct().cloned()?;
         if !bound.meets(need) {
             return None;
@@ -76,7 +55,8 @@ impl Router {
         Some(bound.instance.clone())
     }
 
-    /// Prepares the first call for a relay through the host. Later calls ask for the pid, since the key is evidently in use.
+    /// Prepares the first call for a relay through the key's host, which saves the round trip that asks for the pid. Later
+    /// calls ask for the pid, so that the host is no bottleneck.
     pub(in crate::routing) fn relay(&self, message: &dyn AnyMessage) -> Option<HostRequest> {
         let is_first_call = !self.has_relayed.swap(true, Ordering::Relaxed);
         if !is_first_call || !self.is_settled() {
@@ -186,6 +166,11 @@ impl Router {
         if bound.is_starting() { Some(Arc::clone(bound)) } else { None }
     }
 
+    /// The error of a call that has found no instance in time.
+    pub(in crate::routing) fn unavailable(&self) -> RefError {
+        RefError::Unavailable(self.context.address_of(&self.key))
+    }
+
     /// What a sender that waits in this router is waiting for.
     pub(in crate::routing) fn callee(&self) -> Callee {
         match self.target() {
@@ -216,14 +201,6 @@ impl Router {
         self.unbind(by);
         if retry.is_repeated(by) {
             retry.wait(self.context.locator.changed(&self.key)).await;
-        }
-    }
-
-    /// Forgets the current instance if it is this one.
-    pub(super) fn unbind(&self, pid: &AnyPid) {
-        let mut route = self.route.lock();
-        if route.target().is_some_and(|bound| bound.instance.pid() == pid) {
-            route.unbind();
         }
     }
 

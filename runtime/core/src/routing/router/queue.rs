@@ -1,9 +1,8 @@
-//! Puts casts into a router's queue: new ones, and those that another node has returned. `driver` takes them out.
+//! The casts in a router's queue: their number, their room, and those that another node returns. `driver` takes them out.
 
 use std::sync::Arc;
 
-use super::cast::Unsent;
-use super::{Casting, Router};
+use super::{Casting, Router, Unsent};
 use crate::codec::{Check, Encoding, MethodKey};
 use crate::diagnostics::trace::CapturedTrace;
 use crate::error::CastError;
@@ -16,8 +15,10 @@ use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
 use crate::routing::address::{Context, Space};
 use crate::routing::budget::Room;
+use crate::routing::caller::Caller;
 use crate::routing::dead_letters::DeadLetterReason;
-use crate::routing::returns::ReturnAddress;
+use crate::routing::pool::Pool;
+use crate::routing::returns::{Receipt, ReturnAddress};
 use crate::routing::wait_clock::Stamp;
 
 /// A cast that waits for an instance.
@@ -35,8 +36,36 @@ pub(in crate::routing) struct CastMetadata {
 }
 
 impl Router {
-    /// Accepts a cast into the queue, and starts the driver.
-    pub(super) fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+    /// Whether the router can be dropped without losing a cast.
+    pub(in crate::routing) fn is_settled(&self) -> bool {
+        self.pool().is_none_or(Pool::is_settled)
+            && self.route.lock().is_settled(Receipt::is_confirmed)
+    }
+
+    /// How many casts are queued.
+    pub(in crate::routing) fn queued(&self) -> usize {
+        self.route.lock().queued()
+    }
+
+    /// How many casts and sent calls are queued for an address that some node can host.
+    pub(in crate::routing) fn deliverable(&self) -> usize {
+        let route = self.route.lock();
+        let sent_calls = route
+            .callers()
+            .filter(|caller| matches!(caller, Caller::Sent(_)) && !caller.is_closed())
+            .count();
+        let queued = route.queued() + sent_calls;
+        drop(route);
+
+        if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
+    }
+
+    /// Checks that a new cast may be queued, and reserves its room.
+    #[inline]
+    pub(super) fn reserve_room(
+        self: &Arc<Self>,
+        message: &dyn AnyMessage,
+    ) -> Result<CastMetadata, Unsent> {
         self.check_cast(message, None)?;
         if !self.casting().share.has_room() {
             return Err(Unsent::QueueFull);
@@ -46,17 +75,8 @@ impl Router {
         }
 
         let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
-        let metadata =
-            self.metadata(LaneKey::of_sender().for_receiver_type(self.context.actor), bytes);
-
-        let mut route = self.route.lock();
-        // Check under the lock, so that a shutdown finds every cast that was accepted.
-        if self.context.is_closed() {
-            return Err(Unsent::Closed);
-        }
-        route.enqueue(Queued { message: message.boxed(), metadata });
-        self.drive(route);
-        Ok(())
+        let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
+        Ok(self.metadata(lane, bytes))
     }
 
     fn metadata(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> CastMetadata {

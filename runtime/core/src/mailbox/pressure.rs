@@ -1,50 +1,11 @@
-//! The data under a mailbox's lock.
+//! The state that most mailboxes never need: waiting senders, the size of messages from other nodes, and watches.
 
-use coarsetime::Instant;
-
-use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting_senders::{WaitFor, WaitList, Wakeups};
+use super::{REMOTE_BYTES_MAX, State, StopRequest};
 use crate::drain::work_tracking::{Incoming, Inlet};
-use crate::lazy::{LazyBox, SmallReason, Unset};
+use crate::lazy::Unset;
 use crate::ordered::OrdMap;
-
-/// `Q` is a queue of one message type, or `dyn AnyQueue`.
-#[repr(C)]
-pub(super) struct Locked<Q: ?Sized> {
-    pub(super) state: State,
-    pub(super) queue: Q,
-}
-
-/// Everything but the queue. The fields that every push touches are grouped at the front. When senders on several threads
-/// share the lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
-#[repr(C)]
-pub(super) struct State {
-    /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
-    /// length.
-    pub(super) pushed: u64,
-    /// The value of `pushed` at which the next check for room is due. It is 0 while methods are full, calls wait or
-    /// the mailbox is watched, so that every message is checked.
-    pub(super) next_check_at: u64,
-    pub(super) is_actor_waiting: bool,
-    /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
-    pub(super) refuses_messages: bool,
-    /// Whether the actor takes nothing more from the mailbox, so that events are dropped.
-    pub(super) is_closed: bool,
-    /// Whether the actor is exiting because it has handled everything that was queued.
-    pub(super) is_drained: bool,
-    /// Whether the actor has exited without handling a cast.
-    pub(super) has_left_cast: bool,
-    /// The value of `pushed` when the actor last took the queue. Later messages are still in the queue.
-    pub(super) taken: u64,
-    /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
-    /// system's coarse clock, because reading the exact one takes three times as long while others wait for the lock.
-    /// Neither has a meaning while there is no such message.
-    pub(super) queued_at: Instant,
-    pub(super) batch_queued_at: Instant,
-    pub(super) pressure: LazyBox<Pressure>,
-    pub(super) stop_request: StopRequest,
-}
 
 /// What a mailbox needs only once it has been full or contended, or has received a message from another node.
 #[derive(Debug, Default)]
@@ -80,76 +41,7 @@ impl Unset for Pressure {
     };
 }
 
-/// Whether, and when, the actor has been asked to stop.
-pub(super) enum StopRequest {
-    No,
-    /// After the queued messages. No more are accepted.
-    WhenDone(SmallReason),
-    /// After the current batch, regardless of any events that have arrived since.
-    AfterBatch(SmallReason),
-    /// After the current message.
-    Now(SmallReason),
-}
-
 impl State {
-    /// The state of a mailbox that holds `capacity` messages.
-    #[inline]
-    pub(super) fn new(capacity: u64) -> Self {
-        Self {
-            pushed: 0,
-            next_check_at: capacity,
-            is_actor_waiting: false,
-            refuses_messages: false,
-            is_closed: false,
-            is_drained: false,
-            has_left_cast: false,
-            taken: 0,
-            queued_at: Instant::from_ticks(0),
-            batch_queued_at: Instant::from_ticks(0),
-            pressure: LazyBox::default(),
-            stop_request: StopRequest::No,
-        }
-    }
-
-    /// Called when the actor asks for its next batch, which is the whole queue. Returns the exit reason if the actor
-    /// must exit now.
-    #[cold]
-    pub(super) fn take_exit_reason(&mut self, has_queued: bool) -> Option<SmallReason> {
-        match std::mem::replace(&mut self.stop_request, StopRequest::No) {
-            StopRequest::No => None,
-            StopRequest::WhenDone(reason) if has_queued => {
-                self.stop_request = StopRequest::AfterBatch(reason);
-                None
-            }
-            StopRequest::WhenDone(reason) | StopRequest::AfterBatch(reason) => {
-                self.is_drained = true;
-                Some(reason)
-            }
-            StopRequest::Now(reason) => Some(reason),
-        }
-    }
-
-    /// Whether a sender must check for room, instead of relying on the result of the last check.
-    #[inline]
-    pub(super) fn is_room_check_due(&self) -> bool {
-        self.pushed >= self.next_check_at
-    }
-
-    /// Whether `pressure`, which records both, is allocated. It stays allocated after the mailbox has emptied.
-    #[inline]
-    pub(super) fn may_have_waiters_or_remote_bytes(&self) -> bool {
-        self.pressure.is_set()
-    }
-
-    /// Records that `count` messages are added to the queue. `count` must be at least 1.
-    #[inline]
-    pub(super) fn note_pushed(&mut self, count: usize) {
-        if self.queued() == 0 {
-            self.queued_at = Instant::now_without_cache_update();
-        }
-        self.pushed += count as u64;
-    }
-
     #[inline]
     pub(super) fn is_watched(&self) -> bool {
         self.pressure.watches.iter().any(Inlet::is_open)
@@ -161,12 +53,6 @@ impl State {
         for inlet in &self.pressure.watches {
             inlet.report(incoming);
         }
-    }
-
-    /// Returns the number of messages in the queue, not counting events.
-    #[inline]
-    pub(super) fn queued(&self) -> u64 {
-        self.pushed - self.taken
     }
 
     pub(super) fn wait_list(&mut self, wait_for: WaitFor) -> &mut WaitList {

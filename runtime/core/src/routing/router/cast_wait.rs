@@ -1,0 +1,89 @@
+//! A cast that waits for room in the router's queue, instead of failing with `Overloaded`.
+
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::{Attempt, Casting, Instance, Mode, Router, Unsent};
+use crate::actor::cell::ActorRecord;
+use crate::call::tracking::CalledMethod;
+use crate::error::CastError;
+use crate::mailbox::{Fill, Overflow};
+use crate::message::erased::AnyMessage;
+use crate::message::sending::wait_for_room;
+use crate::remote::sender::current_actor;
+use crate::routing::first::first;
+use crate::scheduling::task_or_thread::is_thread_killed;
+
+impl Router {
+    /// Sends or queues a cast, and waits for room if necessary.
+    pub(in crate::routing) async fn cast_wait(
+        self: &Arc<Self>,
+        message: &mut dyn AnyMessage,
+    ) -> Result<(), CastError> {
+        // A sender that always finds room must still yield from time to time.
+        tokio::task::coop::consume_budget().await;
+        if is_thread_killed() {
+            tokio::task::yield_now().await;
+        }
+        if let Mode::Fixed(fixed) = &self.mode {
+            return fixed.cast_wait(message).await;
+        }
+
+        let removal_count = &self.casting().removal_count;
+        let removals_before = removal_count.load(Ordering::Acquire);
+
+        let mut attempt = self.send_directly(message);
+        loop {
+            match attempt {
+                Attempt::Done(Ok(())) => return Ok(()),
+                Attempt::Done(Err(Unsent::Closed)) => return Err(CastError::NoProc),
+                Attempt::Done(Err(Unsent::Invalid(error))) => return Err(error),
+                Attempt::Done(Err(Unsent::Full | Unsent::QueueFull)) | Attempt::MustQueue => {}
+            }
+
+            // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
+            // there. The wait is boxed, so that the future of a cast that need not wait stays small.
+            Box::pin(self.wait_for_room(message.called())).await?;
+            if removal_count.load(Ordering::Acquire) != removals_before {
+                return Err(CastError::NoProc);
+            }
+
+            attempt = match self.send_or_enqueue(message) {
+                Err(Unsent::Full) => Attempt::Done(self.enqueue(message)),
+                other => Attempt::Done(other),
+            };
+        }
+    }
+
+    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
+        let room =
+            pin!(first(self.casting().share.wait_for_room(), self.wait_for_room_during_init()));
+        wait_for_room(room, method, || self.callee(), || Some(self.full_instance()? as _)).await
+    }
+
+    /// Lets an actor queue more casts than usual while an instance runs `init`, which may be waiting for that actor.
+    async fn wait_for_room_during_init(self: &Arc<Self>) {
+        if current_actor().is_none() {
+            return pending().await;
+        }
+
+        let Casting { share, starting, .. } = self.casting();
+        loop {
+            let next_start = starting.notified();
+            if share.has_room_during_init() && self.starting().is_some() {
+                return;
+            }
+            next_start.await;
+        }
+    }
+
+    /// The current instance, if it is local and its full mailbox holds up the queue.
+    fn full_instance(&self) -> Option<Arc<dyn ActorRecord>> {
+        let Instance::Local(cell) = self.target()? else { return None };
+        let Fill { len, capacity, .. } = cell.fill();
+        let refuses = matches!(cell.actor_type().overflow, Overflow::Refuse | Overflow::Wait);
+        if refuses && len >= capacity { Some(cell) } else { None }
+    }
+}
