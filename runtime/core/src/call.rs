@@ -13,10 +13,10 @@ pub(crate) mod no_deadline;
 mod pending;
 mod remote;
 pub(crate) mod reply;
+mod request;
 pub(crate) mod stream;
 pub(crate) mod tracking;
 
-use std::any::Any;
 use std::fmt;
 use std::future::IntoFuture;
 use std::sync::Arc;
@@ -27,6 +27,7 @@ pub use forward::Forwardable;
 use pending::Pending;
 pub use pending::PendingCall;
 use remote::send_remote;
+use request::Request;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tracking::{CalledMethod, Recorded, Tracking};
@@ -51,19 +52,6 @@ pub const CALL_TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 pub(crate) type Answer<R> = Result<R, Failed>;
 
-/// The function that decodes a reply of type `R`, or `None` for an actor that other nodes cannot reach.
-pub type DecodeReply<R> = Option<fn(&[u8]) -> Result<R, postcard::Error>>;
-
-/// Decodes a reply, which must take up all of the bytes. The macro passes this as [`DecodeReply`].
-///
-/// # Errors
-/// Fails if the bytes are not exactly one encoded `R`.
-pub fn decode_reply<R: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<R, postcard::Error> {
-    let reply = codec::take_argument(&mut bytes)?;
-    codec::nothing_left(bytes)?;
-    Ok(reply)
-}
-
 /// A call that has not been sent yet.
 #[must_use = "a call does nothing until it is awaited or sent"]
 pub struct Call<A: Actor, R> {
@@ -71,8 +59,9 @@ pub struct Call<A: Actor, R> {
     pid: Pid<A>,
     /// Receives the answer of a local callee. `None` if the callee is remote.
     answer: Option<oneshot::Receiver<Answer<R>>>,
-    /// `None` unless the call is local, and its handler may take the `Reply`.
+    /// Tells a local handler the call's deadline. `None` unless that handler may take the `Reply`, through which it asks.
     caller: Option<Arc<LocalCaller>>,
+    /// Decodes the answer of a remote callee.
     decode: DecodeReply<R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
@@ -89,12 +78,6 @@ enum SentBy {
     Send,
 }
 
-/// The message of a call, and the record through which its handler can ask about a local caller.
-struct CallMessage<M> {
-    message: M,
-    caller: Option<Arc<LocalCaller>>,
-}
-
 impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// Builds a call. `make` receives the reply handle, and returns the message that carries it.
     pub fn new(
@@ -102,17 +85,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         decode: DecodeReply<R>,
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> Self {
-        let (reply, answer) = match pid.locality() {
-            Locality::Local(_) => {
-                let (reply, answer) = Reply::pair();
-                (reply, Some(answer))
-            }
-            Locality::Remote(_) => (Reply::nowhere(), None),
-        };
-
-        let is_local = answer.is_some();
-        let CallMessage { message, caller } = build_message::<A, R>(reply, is_local, make);
-
+        let Request { message, answer, caller } = request::build(pid, make);
         let pid = pid.clone();
         Self { message, pid, answer, caller, decode, timeout: None, recorded: Recorded::Everything }
     }
@@ -147,6 +120,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     pub fn send(self) -> PendingCall<R> {
         let deadline = Deadline::after(self.time_limit());
         let mut pending = self.send_until(deadline, SentBy::Send);
+
         // A callee skips a call whose caller has gone, but a sent call must be handled even if nobody awaits it. If `pending`
         // is dropped before its first poll, `detach` prevents the skip by moving the wait into a task.
         pending.detach = Some(PendingCall::detach);
@@ -159,7 +133,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         let timeout = self.time_limit();
         let Self { message, pid, answer, caller, decode, recorded, .. } = self;
 
-        // A durable handler's messages must wait for its commit, which a direct call cannot do.
+        // The handler of a durable actor holds back its messages until its state is stored. A call cannot be held back, so
+        // it is refused.
         if holds_effects() {
             let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
             return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
@@ -190,44 +165,14 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 }
 
-/// Builds the message of a call, and attaches a record of a local caller to `reply` if the handler may ask about the caller.
-///
-/// Only a handler that takes the `Reply` can ask. The record costs an allocation and a clock reading, so there are three cases:
-/// - An actor that is written by hand may take any reply, and hides it in the message, so the record is attached first.
-/// - A generated handler that *defers* its reply takes the `Reply`. The message tells which handler is called, so the record
-///   is attached afterwards.
-/// - Any other generated handler returns its answer, and needs no record.
-#[inline]
-fn build_message<A: Actor, R: Send + 'static>(
-    mut reply: Reply<R>,
-    is_local: bool,
-    make: impl FnOnce(Reply<R>) -> A::Message,
-) -> CallMessage<A::Message> {
-    let is_written_by_hand = !A::EXPOSES_REPLIES;
-    let mut caller = None;
-    if is_written_by_hand && is_local {
-        caller = Some(reply.attach_caller());
-    }
+impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
+    type Output = Result<R, CallError>;
+    type IntoFuture = PendingCall<R>;
 
-    let mut message = make(reply);
-    // The constant removes this step for an actor in which no handler defers its reply.
-    if A::DEFERS_REPLIES && is_local {
-        caller = attach_caller_if_deferred::<A, R>(&mut message);
+    fn into_future(self) -> PendingCall<R> {
+        let deadline = Deadline::from_first_poll(self.time_limit());
+        self.send_until(deadline, SentBy::Await)
     }
-    CallMessage { message, caller }
-}
-
-/// Attaches a record of the caller to the `Reply` in `message`, if the handler of that message takes the `Reply`.
-#[inline]
-fn attach_caller_if_deferred<A: Actor, R: 'static>(
-    message: &mut A::Message,
-) -> Option<Arc<LocalCaller>> {
-    if !A::defers_reply(message) {
-        return None;
-    }
-    let reply: &mut dyn Any = A::reply_of(message)?;
-    let reply = reply.downcast_mut::<Reply<R>>()?;
-    Some(reply.attach_caller())
 }
 
 /// Puts a call into a local mailbox. If the call has to wait for room, the returned future continues that wait.
@@ -246,6 +191,7 @@ fn send_local<A: Actor, R>(
 
     let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
+        // The mailbox is full, and `pushing` waits for room.
         Ok(Some(pushing)) => {
             Pending::Pushing { pushing, answer: Some(Box::new(answer)), callee: cell }
         }
@@ -254,18 +200,21 @@ fn send_local<A: Actor, R>(
     PendingCall { state, deadline, detach: None, tracking }
 }
 
-impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
-    type Output = Result<R, CallError>;
-    type IntoFuture = PendingCall<R>;
-
-    fn into_future(self) -> PendingCall<R> {
-        let deadline = Deadline::from_first_poll(self.time_limit());
-        self.send_until(deadline, SentBy::Await)
-    }
-}
-
 impl<A: Actor, R> fmt::Debug for Call<A, R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Call").field("pid", &self.pid).finish_non_exhaustive()
     }
+}
+
+/// The function that decodes a reply of type `R`, or `None` for an actor that other nodes cannot reach.
+pub type DecodeReply<R> = Option<fn(&[u8]) -> Result<R, postcard::Error>>;
+
+/// Decodes a reply, which must take up all of the bytes. The macro passes this as [`DecodeReply`].
+///
+/// # Errors
+/// Fails if the bytes are not exactly one encoded `R`.
+pub fn decode_reply<R: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<R, postcard::Error> {
+    let reply = codec::take_argument(&mut bytes)?;
+    codec::nothing_left(bytes)?;
+    Ok(reply)
 }

@@ -1,9 +1,6 @@
 //! Spawns actors on this node or on another, and sets up their link, monitor and name in the same step.
 //!
-//! A task that awaits a local spawn runs the child's `init` itself, until `init` first waits. Leaving that to a second task
-//! would cost about a fifth of the time of a spawn. In two cases, `init` runs in the child's task from the start:
-//! - The spawner may have to abandon the start, as after a timeout, which it could not do while `init` blocks its task.
-//! - The spawner is itself in `init`, so a chain of spawns would nest their polls, and could overflow the stack.
+//! [`Spawn`] is the builder, which only collects options. Awaiting it creates a [`Spawning`], which starts the actor.
 
 mod at_once;
 pub(crate) mod encoded;
@@ -41,15 +38,6 @@ use crate::supervisor::Supervisor;
 /// How long `init` may take if the spawn sets no `timeout`. It is 5 s, as for a call, so that no spawn waits forever.
 pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// The timeout of a spawn that sets none. A supervisor needs none, because the timeouts of its children limit its start.
-pub(crate) fn default_timeout<A: Actor>() -> Duration {
-    if TypeId::of::<A>() == TypeId::of::<Supervisor>() {
-        CALL_TIMEOUT_MAX
-    } else {
-        SPAWN_TIMEOUT_DEFAULT
-    }
-}
-
 /// A spawn that has not started yet. Set its options, then await it, or call [`Spawn::start`].
 ///
 /// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from the
@@ -61,49 +49,23 @@ pub(crate) fn default_timeout<A: Actor>() -> Duration {
 /// Until it first waits, `init` then also sees that task's task-local values.
 #[must_use = "a spawn does nothing until it is awaited"]
 pub struct Spawn<A: Actor> {
+    /// The node that requests the spawn.
     node: Node,
+    /// The node on which the actor starts. `None` means this node.
     on: Option<NodeId>,
+    /// The arguments of `init`.
     args: A::Args,
+    /// Encodes `args` for another node. It is set together with `on`, because only a [`Spawnable`] actor has it.
     encode: Option<EncodeArgs<A>>,
-    /// The serial of a parent on this node. It is kept outside `options`, so that a plain spawn need not allocate those.
+    /// The serial number of a local parent. It is kept outside `options`, so that a plain spawn need not allocate those.
     parent: Option<u64>,
+    /// Allocated by the first write. Until then, it reads as the defaults.
     options: LazyBox<Options>,
 }
 
 type EncodeArgs<A> = fn(<A as Actor>::Args) -> Result<EncodedArgs, SpawnError>;
 
 impl<A: Actor> Spawn<A> {
-    pub(crate) fn local(node: Node, args: A::Args) -> Self {
-        let mut options = LazyBox::<Options>::default();
-        if default_timeout::<A>() != options.timeout {
-            options.timeout = default_timeout::<A>();
-        }
-        Self { node, on: None, args, encode: None, parent: None, options }
-    }
-
-    pub(crate) fn on(node: Node, peer: NodeId, args: A::Args) -> Self
-    where
-        A: Spawnable,
-    {
-        let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
-        Self { node, on: Some(peer), args, encode, parent: None, options: LazyBox::default() }
-    }
-
-    pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
-        if parent.home().is_owned_by(&self.node) && parent.is_local() {
-            self.parent = Some(parent.serial());
-        } else {
-            self.parent = None;
-            self.options.parent = Some(parent.clone());
-        }
-        self
-    }
-
-    pub(crate) fn with_options(mut self, options: LazyBox<Options>) -> Self {
-        self.options = options;
-        self
-    }
-
     /// Makes the actor that owns `cx` the parent, to which `linked` and `monitored` apply.
     ///
     /// The parent must run on the node that requests the spawn, or the spawn fails with `BadArguments`. To ensure that,
@@ -111,31 +73,6 @@ impl<A: Actor> Spawn<A> {
     pub fn from<B: Actor>(self, cx: &Cx<B>) -> Self {
         let parent = cx.pid();
         self.child_of(parent.any())
-    }
-
-    /// Starts the spawn on behalf of the actor that owns `cx`, without waiting for the result.
-    ///
-    /// That actor receives the result as a [`TaskDone<Result<Pid<A>, SpawnError>>`](crate::TaskDone) event. Messages
-    /// that the child's `init` sends arrive before the result. Everything that the child sends later, including its
-    /// `Exit` and `Down`, arrives after the result.
-    ///
-    /// [`Cx::cancel_task`] abandons the spawn, and kills the child if the actor has not handled the result yet.
-    /// Modelled on `erlang:spawn_request/5` and `erlang:spawn_request_abandon/1`.
-    pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
-        let mut spawn = self.from(cx);
-        // `init` must not run in this task, because the exit of this actor waits for its tasks.
-        spawn.options.init_in_own_task = true;
-        cx.task_of_spawn(|request| {
-            spawn.options.request = Some(request);
-            spawn.into_future()
-        })
-    }
-
-    /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop the actor itself.
-    #[doc(hidden)]
-    pub fn stopped_by_owner(mut self) -> Self {
-        self.options.is_stopped_by_owner = true;
-        self
     }
 
     /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
@@ -207,6 +144,71 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
+    /// Starts the spawn on behalf of the actor that owns `cx`, without waiting for the result.
+    ///
+    /// That actor receives the result as a [`TaskDone<Result<Pid<A>, SpawnError>>`](crate::TaskDone) event. Messages
+    /// that the child's `init` sends arrive before the result. Everything that the child sends later, including its
+    /// `Exit` and `Down`, arrives after the result.
+    ///
+    /// [`Cx::cancel_task`] abandons the spawn, and kills the child if the actor has not handled the result yet.
+    /// Modelled on `erlang:spawn_request/5` and `erlang:spawn_request_abandon/1`.
+    pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
+        let mut spawn = self.from(cx);
+        // `init` must not run in this task, because the exit of this actor waits for its tasks.
+        spawn.options.init_in_own_task = true;
+
+        cx.task_of_spawn(|request| {
+            spawn.options.request = Some(request);
+            spawn.into_future()
+        })
+    }
+}
+
+// The constructors, and the options that only Starlings itself sets.
+impl<A: Actor> Spawn<A> {
+    /// Prepares a spawn on this node.
+    pub(crate) fn local(node: Node, args: A::Args) -> Self {
+        // Writing the timeout allocates the options, so it is written only if it differs.
+        let mut options = LazyBox::<Options>::default();
+        if default_timeout::<A>() != options.timeout {
+            options.timeout = default_timeout::<A>();
+        }
+        Self { node, on: None, args, encode: None, parent: None, options }
+    }
+
+    /// Prepares a spawn on `peer`, which may also be this node.
+    pub(crate) fn on(node: Node, peer: NodeId, args: A::Args) -> Self
+    where
+        A: Spawnable,
+    {
+        let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
+        Self { node, on: Some(peer), args, encode, parent: None, options: LazyBox::default() }
+    }
+
+    /// Sets the parent, which may run on any node.
+    pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
+        if parent.home().is_owned_by(&self.node) && parent.is_local() {
+            self.parent = Some(parent.serial());
+        } else {
+            self.parent = None;
+            self.options.parent = Some(parent.clone());
+        }
+        self
+    }
+
+    /// Replaces all options.
+    pub(crate) fn with_options(mut self, options: LazyBox<Options>) -> Self {
+        self.options = options;
+        self
+    }
+
+    /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop the actor itself.
+    #[doc(hidden)]
+    pub fn stopped_by_owner(mut self) -> Self {
+        self.options.is_stopped_by_owner = true;
+        self
+    }
+
     /// Makes a local child the actor of a key. When the node shuts down, the spawner must stop that child.
     #[doc(hidden)]
     #[deprecated(since = "0.1.3", note = "use `Node::start_hosted`")]
@@ -214,6 +216,15 @@ impl<A: Actor> Spawn<A> {
         self.options.handoff = Some(handoff);
         self.options.timeout = start_timeout;
         self
+    }
+}
+
+/// The timeout of a spawn that sets none. A supervisor needs none, because the timeouts of its children limit its start.
+pub(crate) fn default_timeout<A: Actor>() -> Duration {
+    if TypeId::of::<A>() == TypeId::of::<Supervisor>() {
+        CALL_TIMEOUT_MAX
+    } else {
+        SPAWN_TIMEOUT_DEFAULT
     }
 }
 

@@ -494,7 +494,7 @@ impl<A: Actor> Cx<A> {
     /// new ones. If it is a singleton, it moves before the drain waits for background work.
     #[doc(hidden)]
     pub fn serve_until_stopped(&self) {
-        self.cell.core().is_exempt_from_drain.store(true, Ordering::Relaxed);
+        self.cell.core().supervision.is_exempt_from_drain.store(true, Ordering::Relaxed);
     }
 
     /// Sets the input gate of this instance. Does nothing if it already has one, or has neither a cluster name nor a

@@ -1,102 +1,76 @@
-//! The part of an actor's record that does not depend on its type: its links and monitors, which are together called
-//! *bonds*, and its exit state.
+//! The life of an actor as others see it: it runs, gains links and monitors, may be killed, and exits.
 //!
-//! An *owner* is an actor that has started children with `Cx::child`. Together with those children and their descendants
-//! it forms a *unit*, which is busy while any member is, and drains as a whole.
+//! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
+//! exit, in which case its other side is notified, or refused after the exit.
 
+mod extras;
 mod hosting;
 mod lingering;
 mod outgoing_signals;
 mod start;
+mod supervision;
 mod waiters;
 
 use std::fmt;
-use std::sync::Arc;
 
+use extras::Extras;
 use outgoing_signals::Outgoing;
 use parking_lot::Mutex;
 pub(crate) use start::StartWait;
+use supervision::Supervision;
 use waiters::{ExitWaiter, NotifyAt};
 
 use crate::actor::group_notice::Closing;
-use crate::actor::tasks::TasksStopped;
 use crate::drain::unit::Drained;
-use crate::hosting::handoff::{BusyCount, Handoff};
-use crate::lazy::Outlined;
-use crate::lazy::{LazyBox, SmallReason, Unset};
+use crate::lazy::{LazyBox, Outlined, SmallReason};
 use crate::pid::AnyPid;
 use crate::proto::links::{Bonds, ExitNotifications};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::scheduling::task_or_thread::KillSwitch;
 use crate::spawn::Options;
-use crate::supervisor::restart_state::LentSlot;
 
-/// An actor's identity, its place in the supervision tree, and its [`Lifecycle`].
+/// The part of an actor's record that does not depend on the actor's type.
 pub(crate) struct Core {
     pid: AnyPid,
     type_name: fn() -> &'static str,
-    is_stopped_by_another: bool,
-    will_be_restarted: bool,
-    /// Whether the actor is below the owner of a [unit](crate::drain::unit), or below a supervisor on another node, which may be in one.
-    pub(crate) may_be_in_unit: bool,
-    /// See `Cx::serve_until_stopped`.
-    pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
-    /// Whether the actor has joined a process group, and whether it has stopped taking messages. Once both hold, the
-    /// registry is told.
-    pub(super) closing: Closing,
-    /// Whether the actor's start has succeeded, and whether anyone has waited for that.
-    start: start::Start,
+
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
+    /// Who stops, restarts and drains the actor.
+    pub(crate) supervision: Supervision,
+
+    /// Whether the actor's start has succeeded.
+    start: start::Start,
+    /// Tracks when to tell the actor's process groups that it has stopped taking messages.
+    pub(super) closing: Closing,
     lifecycle: Mutex<Lifecycle>,
 }
 
-/// Everything that changes when the actor exits, under one lock. A bond is therefore either created before the exit, in
-/// which case its other side is notified, or refused after the exit.
+/// The state under an actor's lock, in the order in which it comes into use.
 struct Lifecycle {
+    // While the actor starts.
+    /// Whether `init` has spent part of its timeout in one of the node's queues. If so, the timeout restarts on expiry.
+    start_wait: StartWait,
+    /// Aborts the actor's task or thread. A kill takes it.
+    kill: Option<KillSwitch>,
+
+    // While it runs. An `Outlined` is an `Option` whose drop is not inlined.
     /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
     bonds: Outlined<Box<Bonds>>,
     /// Signals about links that wait to be sent; `None` if there are none.
     outgoing: Outlined<Box<Outgoing>>,
-    exit_state: ExitState,
-    /// Set while the actor runs, unless it was killed.
-    kill: Option<KillSwitch>,
-    /// Whether the actor has released everything that it held, so that its exit waiters can be notified.
-    is_torn_down: bool,
-    /// See [`ExitCleanup::is_listed`].
+    /// Whether the actor may have a name or a subscription, which its exit must remove from the node's tables.
     is_listed: bool,
-    /// Whether `init` has spent part of its timeout in one of the node's queues. If so, the timeout restarts on expiry.
-    start_wait: StartWait,
-    /// How the drain of the actor's unit has ended. `None` until such a drain ends.
-    drained: Option<Drained>,
+    /// What few actors need, such as the callbacks that wait for the exit. It is allocated by the first write.
     extras: LazyBox<Extras>,
-}
 
-/// The parts of the lifecycle that a plain actor does not have.
-#[derive(Default)]
-struct Extras {
-    exit_waiters: Vec<ExitWaiter>,
-    /// The length of `exit_waiters` after the last sweep.
-    swept_len: usize,
-    /// The actor's cancelled tasks that have not stopped yet.
-    stopping_tasks: Option<TasksStopped>,
-    /// What an actor with a key or a cluster name passes on to its successor.
-    handoff: Option<Arc<Handoff>>,
-    slot: Option<LentSlot>,
-    /// The tasks, one-shot timers and deferred replies of a member of a unit.
-    work: BusyCount,
-}
-
-impl Unset for Extras {
-    const UNSET: &'static Self = &Self {
-        exit_waiters: Vec::new(),
-        swept_len: 0,
-        stopping_tasks: None,
-        handoff: None,
-        slot: None,
-        work: BusyCount::ZERO,
-    };
+    // While it exits.
+    /// The outcome of draining the actor together with its children. `None` until such a drain ends.
+    drained: Option<Drained>,
+    exit_state: ExitState,
+    /// Whether the exited actor has released everything that it held.
+    is_torn_down: bool,
 }
 
 /// Whether an actor is running, is about to exit, or has exited.
@@ -105,9 +79,6 @@ impl Unset for Extras {
 /// - `Running` to `Decided`: the actor is killed, or its code has ended while it still has tasks or children.
 /// - `Decided` to `Lingering`: its code and its tasks have ended, but children remain.
 /// - Any of those to `Exited`: nothing is left to wait for. From here on, new bonds are refused.
-///
-/// After `Exited`, the actor releases what it held. Only then is `Lifecycle::is_torn_down` set, and those who wait for the
-/// teardown are notified.
 enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
@@ -125,16 +96,17 @@ enum ExitState {
 impl Core {
     pub(crate) fn new(pid: AnyPid, type_name: fn() -> &'static str, options: &Options) -> Self {
         let mut lifecycle = Lifecycle {
+            start_wait: StartWait::None,
+            kill: None,
             bonds: Outlined::NONE,
             outgoing: Outlined::NONE,
-            exit_state: ExitState::Running,
-            kill: None,
-            is_torn_down: false,
             is_listed: false,
-            start_wait: StartWait::None,
-            drained: None,
             extras: LazyBox::default(),
+            drained: None,
+            exit_state: ExitState::Running,
+            is_torn_down: false,
         };
+        // A supervisor may lend a slot, in which the actor leaves state for its next instance.
         if let Some(slot) = &options.slot {
             lifecycle.extras.slot = Some(slot.clone());
         }
@@ -142,11 +114,7 @@ impl Core {
         Self {
             pid,
             type_name,
-            is_stopped_by_another: options.is_stopped_by_another(),
-            will_be_restarted: options.will_be_restarted(),
-            may_be_in_unit: options.is_stopped_by_owner
-                || (options.has_supervisor_on_any_node() && parent_may_be_in_unit(options)),
-            is_exempt_from_drain: false.into(),
+            supervision: Supervision::new(options),
             closing: Closing::default(),
             start: start::Start::default(),
             parent: options.linked_parent().cloned(),
@@ -162,8 +130,8 @@ impl Core {
         (self.type_name)()
     }
 
-    /// The actor's lane. Signals that others send on the actor's behalf use it too, so that they do not overtake the
-    /// actor's own messages.
+    /// Selects the ordered stream on which the actor sends to other nodes. Signals that others send on the actor's behalf use
+    /// it too, so that they do not overtake the actor's own messages.
     pub(crate) fn lane(&self) -> LaneKey {
         LaneKey::of_actor(self.pid.serial())
     }
@@ -173,19 +141,9 @@ impl Core {
         self.parent.as_ref()
     }
 
-    /// Whether a supervisor, an owner, or the host of the actor's key, is responsible for stopping the actor.
-    pub(crate) fn is_supervised(&self) -> bool {
-        self.is_stopped_by_another
-    }
-
-    /// Whether another instance follows if this one exits abnormally.
-    pub(crate) fn will_be_restarted(&self) -> bool {
-        self.will_be_restarted
-    }
-
-    /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.
-    pub(crate) fn slot(&self) -> Option<LentSlot> {
-        self.lifecycle.lock().extras.slot.clone()
+    /// The exit reason, if the actor has exited.
+    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
+        self.lifecycle.lock().exit_reason().cloned()
     }
 
     /// Stores the switch with which a kill aborts the actor's task or thread.
@@ -199,24 +157,6 @@ impl Core {
                 switch.kill();
             }
             ExitState::Lingering { .. } | ExitState::Exited(_) => {}
-        }
-    }
-
-    /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
-    pub(crate) fn kill(&self, reason: ExitReason) {
-        self.note_closing();
-        let mut lifecycle = self.lifecycle.lock();
-        if !matches!(lifecycle.exit_state, ExitState::Running) {
-            return;
-        }
-
-        lifecycle.exit_state = ExitState::Decided(reason.into());
-        let switch = lifecycle.kill.take();
-
-        // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
-        drop(lifecycle);
-        if let Some(switch) = switch {
-            switch.kill();
         }
     }
 
@@ -251,11 +191,27 @@ impl Core {
         Some(register())
     }
 
-    /// The exit reason, if the actor has exited.
-    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
-        self.lifecycle.lock().exit_reason().cloned()
+    /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
+    pub(crate) fn kill(&self, reason: ExitReason) {
+        self.note_closing();
+
+        let mut lifecycle = self.lifecycle.lock();
+        if !matches!(lifecycle.exit_state, ExitState::Running) {
+            return;
+        }
+
+        lifecycle.exit_state = ExitState::Decided(reason.into());
+        let switch = lifecycle.kill.take();
+
+        // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
+        drop(lifecycle);
+        if let Some(switch) = switch {
+            switch.kill();
+        }
     }
 
+    /// The fast path of an exit, for an actor that needs no cleanup.
+    ///
     /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
     /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
     pub(crate) fn exit_if_plain(&self) -> bool {
@@ -288,16 +244,6 @@ impl Core {
         let services = lifecycle.take_waiters(NotifyAt::Exited);
         let notifications = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
         Some(ExitCleanup { reason, notifications, is_listed: lifecycle.is_listed, services })
-    }
-}
-
-/// A supervisor's child belongs to the same unit as its parent, the supervisor.
-fn parent_may_be_in_unit(options: &Options) -> bool {
-    let Some(parent) = &options.parent else { return false };
-    match parent.home().local_cell(parent.serial()) {
-        Some(parent) => parent.core().may_be_in_unit,
-        // This node cannot tell whether a supervisor on another node belongs to a unit.
-        None => true,
     }
 }
 

@@ -1,9 +1,7 @@
 //! The loop in which an actor takes batches of messages from its mailbox, and runs their handlers one at a time.
 //!
-//! [`taken`] chooses the next item, [`gating`] obeys the gate of persistent state, and [`traced`] runs handlers in spans.
-//! [`fairness`] decides when other tasks get to run.
-//!
-//! An *item* is a message or an event (`Info`). The *gate* makes an actor with persistent state wait for its writes.
+//! Each round handles one item, which is a message or an event (`Info`), or else waits for the next batch. After an item, the
+//! actor may yield, so that a busy actor does not starve the other tasks of its thread.
 
 mod fairness;
 pub(super) mod gating;
@@ -28,6 +26,10 @@ use crate::mailbox::Item;
 use crate::mailbox::queue::Queue;
 use crate::node::Node;
 
+/// How many messages an actor handles before it adds them to the node's counter. All actors share that counter, so an
+/// actor that answers an occasional call should not update it each time.
+const REPORTED_MESSAGES_MIN: u64 = 64;
+
 /// Handles messages until the actor exits, and returns the exit reason as the error.
 ///
 /// Whatever this future holds across an await is stored in every actor's task. It therefore keeps no separate references to
@@ -43,7 +45,7 @@ pub(super) fn serve<'a, A: Actor>(
 
     async move {
         loop {
-            // Nearly all messages take this fast path.
+            // Nearly always, the batch begins with a plain message, and nothing else needs attention.
             let fast_path = taken.begin_first(actor, state.cell);
             if fast_path == FastPath::Ready {
                 // `Ready` means that the batch begins with a message, so the `else` is never taken.
@@ -55,6 +57,7 @@ pub(super) fn serve<'a, A: Actor>(
                     Next::Item(Item::Traced(message)) => {
                         traced::handle(actor, *message, taken.cx, state.cell).await?;
                     }
+                    // A future that a handler gave to `cx.then` has completed, so its closure runs.
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                         Continuation::run(info, actor, taken.cx)?;
                     }
@@ -62,14 +65,17 @@ pub(super) fn serve<'a, A: Actor>(
                         traced::info(actor, info, taken.cx, state.cell).await?;
                     }
                     Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
+                    // The item was postponed, or is no longer wanted.
                     Next::Skip => {}
+                    // An actor with persistent state must wait for its writes before it continues.
                     Next::Gate => {
                         state.cell.activity.note_at_gate();
                         gating::changed(&taken.cx.common).await;
                     }
+                    // The batch is used up, or the actor has to stop. The mailbox tells which.
                     Next::Wait => {
                         state.cell.activity.note_idle();
-                        state.report_handled(COUNTED_AT_ONCE);
+                        state.report_handled(REPORTED_MESSAGES_MIN);
 
                         let next_batch = poll_fn(|task| {
                             poll_next_batch(state.cell, &mut taken.batch, &mut fairness, task)
@@ -106,10 +112,6 @@ fn poll_next_batch<A: Actor>(
     }
     polled
 }
-
-/// How many messages an actor handles before it adds them to the node's counter. All actors share that counter, so an
-/// actor that answers an occasional call should not update it each time.
-const COUNTED_AT_ONCE: u64 = 64;
 
 /// The actor's record and node, as the loop borrows them. Dropping this reports the last handled messages to the node.
 struct LoopState<'a, A: Actor> {

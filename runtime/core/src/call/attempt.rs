@@ -8,8 +8,9 @@ use tokio::sync::oneshot;
 
 use super::remote::{send_encoded, send_remote};
 use super::reply::{LocalCaller, Reply};
+use super::request::attach_caller_if_deferred;
 use super::tracking::{Recorded, Tracking};
-use super::{Answer, DecodeReply, Pending, PendingCall, attach_caller_if_deferred, send_local};
+use super::{Answer, DecodeReply, Pending, PendingCall, send_local};
 use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord};
 use crate::codec::MethodId;

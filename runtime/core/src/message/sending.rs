@@ -1,35 +1,22 @@
 //! Sending through a pid: casts, and calls written by hand.
 //!
-//! A remote message travels on a *lane*, an ordered stream to the other node. The sender's [`LaneKey`] selects the lane, so
-//! its messages to one actor stay in order.
-
-use std::future::poll_fn;
-use std::pin::pin;
-use std::sync::Arc;
-use std::task::{Poll, Waker};
+//! A cast to a local actor goes straight into its mailbox. A cast to a remote actor is encoded, and queued for its node.
 
 use tokio::task::coop::consume_budget;
 
 use crate::actor::Actor;
-use crate::actor::cell::{ActorRecord, AnyCell};
 use crate::call::Call;
 use crate::call::reply::Reply;
-use crate::call::tracking::CalledMethod;
-use crate::diagnostics::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
+use crate::message::waiting_for_room::{cast_wait_local, cast_wait_remote};
 use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::backpressure::ReceiverKey;
-use crate::remote::carrier::{BoxFuture, LaneKey};
+use crate::remote::carrier::LaneKey;
 use crate::remote::send_options::SendOptions;
-use crate::remote::sender::current_actor;
 use crate::remote::wire::Header;
 use crate::scheduling::task_or_thread::is_thread_killed;
-
-/// The text of the error for a cast that would wait for its own sender.
-const WAITS_FOR_ITSELF: &str = "an actor cannot wait for room in its own mailbox, because it handles one message at a \
-                                time: call the method on `self`, or wait in `cx.task`";
 
 impl<A: Actor> Pid<A> {
     /// Sends a one-way message, without waiting.
@@ -43,9 +30,11 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
+        // A pid that stands for a key or a name casts through its router, which follows the actor when it moves.
         if let Some(router) = self.redirect() {
             return router.cast(&mut Typed::<A>::new(message));
         }
+
         match self.locality() {
             Locality::Local(cell) => cell.push(message),
             Locality::Remote(any) => cast_or_report(any, &Typed::<A>::new(message)),
@@ -82,14 +71,16 @@ impl<A: Actor> Pid<A> {
 }
 
 impl<A: Actor> Locality<A> {
+    /// Implements [`Pid::cast_wait`]: tries to send at once, and waits only if there is no room.
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
+        // A sender that always finds room must still yield from time to time.
         consume_budget().await;
         if is_thread_killed() {
             // An actor with its own thread notices a kill only between polls.
             tokio::task::yield_now().await;
         }
 
-        // Nearly all casts find room. The wait is boxed, so that the others neither build nor hold its future.
+        // The wait is boxed, so that a cast that finds room, as nearly all do, neither builds nor holds its future.
         let waiting = match self {
             Self::Local(cell) => match cell.try_push(message) {
                 Ok(()) => return Ok(()),
@@ -107,127 +98,40 @@ impl<A: Actor> Locality<A> {
     }
 }
 
-/// Waits for room in the mailbox of a local actor, and appends a cast.
-#[cold]
-pub(crate) fn cast_wait_local(
-    cell: &dyn ActorRecord,
-    mut message: Box<dyn AnyMessage>,
-) -> BoxFuture<'_, Result<(), CastError>> {
-    Box::pin(async move {
-        let method_label = message.called();
-        let pid = cell.core().pid();
-        let running_cell = || pid.home().local_cell(pid.serial());
-        let describe_receiver = || match running_cell() {
-            Some(cell) => Callee::Local(cell),
-            // The actor has exited, and `Remote` is the variant that needs only a pid.
-            None => Callee::Remote(pid.clone()),
-        };
-
-        let pushing = pin!(cell.push_when_room(&mut *message));
-        let is_pushed =
-            wait_for_room(pushing, method_label, describe_receiver, running_cell).await?;
-        if is_pushed { Ok(()) } else { Err(CastError::NoProc) }
-    })
-}
-
-/// Waits for room for a cast that was refused with `Overloaded`, and sends it.
-#[cold]
-pub(crate) fn cast_wait_remote(
-    to: &AnyPid,
-    message: Box<dyn AnyMessage>,
-) -> BoxFuture<'_, Result<(), CastError>> {
-    Box::pin(async move {
-        let method_label = message.called();
-        let sending = pin!(async move {
-            loop {
-                let wire_method = message.identify(to.home())?;
-                let lane = LaneKey::of_sender().for_receiver_type(message.actor_type());
-                to.home().ready_on(lane, ReceiverKey::of_actor(to.serial()), wire_method.key).await;
-                match cast_remote(to, &*message) {
-                    Err(CastError::Overloaded) => {}
-                    sent => return sent,
-                }
-            }
-        });
-
-        let describe_receiver = || Callee::Remote(to.clone());
-        let no_local_receiver = || None;
-        wait_for_room(sending, method_label, describe_receiver, no_local_receiver).await?
-    })
-}
-
-/// Awaits `room` for a cast, and records the wait for diagnostics. The closures are called only while `room` is pending:
-/// - `describe_receiver` names the receiver in the record of the wait.
-/// - `local_receiver` returns the local actor for whose mailbox `room` waits, if there is one.
-///
-/// Fails if an actor waits for its own mailbox, because it cannot make room while it waits.
-pub(crate) fn wait_for_room<F: Future + Unpin>(
-    mut room: F,
-    method_label: CalledMethod,
-    describe_receiver: impl Fn() -> Callee,
-    local_receiver: impl Fn() -> Option<Arc<dyn AnyCell>>,
-) -> impl Future<Output = Result<F::Output, CastError>> {
-    let mut waiting = Waiting::default();
-    poll_fn(move |cx| {
-        if let Poll::Ready(output) = pin!(&mut room).poll(cx) {
-            return Poll::Ready(Ok(output));
-        }
-
-        if current_actor().is_some()
-            && let Some(cell) = local_receiver()
-            && is_waiting_for_own_mailbox(&*cell, cx.waker())
-        {
-            cell.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
-            return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
-        }
-
-        waiting.on_pending(WakeBy::Waker(cx.waker()), || {
-            Some((describe_receiver(), Awaited::Room(method_label)))
-        });
-        Poll::Pending
-    })
-}
-
-/// Whether `waker`, with which a waiting cast is polled, is that of the receiver's own task.
-///
-/// Knowing which actor is running would not be enough. A handler may poll the cast in a `FuturesUnordered`, which has its own
-/// wakers, and then leave it to another task. That is no deadlock.
-#[inline]
-fn is_waiting_for_own_mailbox(receiver: &dyn AnyCell, waker: &Waker) -> bool {
-    receiver.activity().is_some_and(|activity| activity.is_woken_by(waker))
+/// Sends a cast to another node, and reports it as lost if the queue to that node is full.
+pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
+    match cast_remote(to, message) {
+        Ok(()) => Ok(()),
+        Err(error) => Err(report_if_full(error, to, message.actor_type())),
+    }
 }
 
 /// Encodes a cast, and queues it for the actor's node.
 ///
 /// This is not inlined, so that it is compiled once, and a local waiting cast needs no large stack frame.
 #[inline(never)]
-pub(crate) fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
-    if any.is_local() {
-        // The pid is of this node, but its actor has exited or is of another type.
+pub(crate) fn cast_remote(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
+    if to.is_local() {
+        // A pid of this node lacks a mailbox only if its actor has exited or is of another type.
         return Err(CastError::NoProc);
     }
 
-    let to = any.serial();
-    let wire_method = message.identify(any.home())?;
+    let peer = to.home();
+    let serial = to.serial();
+    let wire_method = message.identify(peer)?;
+
+    // A lane is an ordered stream to the peer. Each sender keeps to one, so its messages to an actor stay in order.
     let actor = message.actor_type();
-    let options = SendOptions::cast_to(actor, LaneKey::of_sender().for_receiver_type(actor));
-    let header = |method| Header::Cast { to, method };
-    any.home().send_method(
-        options,
-        ReceiverKey::of_actor(to),
+    let lane = LaneKey::of_sender().for_receiver_type(actor);
+
+    peer.send_method(
+        SendOptions::cast_to(actor, lane),
+        ReceiverKey::of_actor(serial),
         wire_method,
-        header,
+        |method| Header::Cast { to: serial, method },
         &mut |out| message.encode(wire_method.encoding, out),
     )?;
     Ok(())
-}
-
-/// Like [`cast_remote`], but counts a cast that is refused with `Overloaded`.
-pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
-    match cast_remote(to, message) {
-        Ok(()) => Ok(()),
-        Err(error) => Err(report_if_full(error, to, message.actor_type())),
-    }
 }
 
 /// Reports `Overloaded` as a problem of the node, and returns the error unchanged.

@@ -1,4 +1,9 @@
 //! The future of a spawn: it starts the actor at its first poll, and waits for the outcome of `init`.
+//!
+//! A task that awaits a local spawn runs the child's `init` itself, until `init` first waits. Leaving that to a second task
+//! would cost about a fifth of the time of a spawn. In two cases, `init` runs in the child's task from the start:
+//! - The spawner may have to abandon the start, as after a timeout, which it could not do while `init` blocks its task.
+//! - The spawner is itself in `init`, so a chain of spawns would nest their polls, and could overflow the stack.
 
 use std::fmt;
 use std::future::{Future, IntoFuture};

@@ -25,7 +25,7 @@ impl Core {
 
     #[inline]
     pub(crate) fn busy_as_member(&self) -> Option<Busy> {
-        if !self.may_be_in_unit {
+        if !self.supervision.may_be_in_unit {
             return None;
         }
         Some(self.lifecycle.lock().extras.work.add())

@@ -92,7 +92,8 @@ impl Node {
     }
 
     fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
-        cell.core().is_exempt_from_drain.load(Ordering::Relaxed) || self.is_service(cell)
+        cell.core().supervision.is_exempt_from_drain.load(Ordering::Relaxed)
+            || self.is_service(cell)
     }
 
     /// Whether an actor is a singleton under a local supervisor, and has a standby on a node that is not leaving.

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::{Attempt, Casting, Instance, Mode, Router, Unsent};
-use crate::actor::cell::ActorRecord;
+use crate::actor::cell::AnyCell;
 use crate::call::tracking::CalledMethod;
+use crate::diagnostics::awaiting::Callee;
 use crate::error::CastError;
 use crate::mailbox::{Fill, Overflow};
 use crate::message::erased::AnyMessage;
-use crate::message::sending::wait_for_room;
+use crate::message::waiting_for_room::{Destination, wait_for_room};
 use crate::remote::sender::current_actor;
 use crate::routing::first::first;
 use crate::scheduling::task_or_thread::is_thread_killed;
@@ -60,7 +61,7 @@ impl Router {
     async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
         let room =
             pin!(first(self.casting().share.wait_for_room(), self.wait_for_room_during_init()));
-        wait_for_room(room, method, || self.callee(), || Some(self.full_instance()? as _)).await
+        wait_for_room(room, method, &**self).await
     }
 
     /// Lets an actor queue more casts than usual while an instance runs `init`, which may be waiting for that actor.
@@ -78,12 +79,18 @@ impl Router {
             next_start.await;
         }
     }
+}
 
+impl Destination for Router {
     /// The current instance, if it is local and its full mailbox holds up the queue.
-    fn full_instance(&self) -> Option<Arc<dyn ActorRecord>> {
+    fn local_receiver(&self) -> Option<Arc<dyn AnyCell>> {
         let Instance::Local(cell) = self.target()? else { return None };
         let Fill { len, capacity, .. } = cell.fill();
         let refuses = matches!(cell.actor_type().overflow, Overflow::Refuse | Overflow::Wait);
         if refuses && len >= capacity { Some(cell) } else { None }
+    }
+
+    fn describe(&self) -> Callee {
+        self.callee()
     }
 }

@@ -1,0 +1,42 @@
+//! The parts of a lifecycle that are allocated only for the actors that need them.
+
+use std::sync::Arc;
+
+use super::{Core, ExitWaiter};
+use crate::actor::tasks::TasksStopped;
+use crate::hosting::handoff::{BusyCount, Handoff};
+use crate::lazy::Unset;
+use crate::supervisor::restart_state::LentSlot;
+
+/// The parts of the lifecycle that a plain actor does not have.
+#[derive(Default)]
+pub(super) struct Extras {
+    pub(super) exit_waiters: Vec<ExitWaiter>,
+    /// The length of `exit_waiters` after the last sweep.
+    pub(super) swept_len: usize,
+    /// The actor's cancelled tasks that have not stopped yet.
+    pub(super) stopping_tasks: Option<TasksStopped>,
+    /// What an actor with a key or a cluster name passes on to its successor.
+    pub(super) handoff: Option<Arc<Handoff>>,
+    pub(super) slot: Option<LentSlot>,
+    /// The tasks, one-shot timers and deferred replies of a member of a unit.
+    pub(super) work: BusyCount,
+}
+
+impl Unset for Extras {
+    const UNSET: &'static Self = &Self {
+        exit_waiters: Vec::new(),
+        swept_len: 0,
+        stopping_tasks: None,
+        handoff: None,
+        slot: None,
+        work: BusyCount::ZERO,
+    };
+}
+
+impl Core {
+    /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.
+    pub(crate) fn slot(&self) -> Option<LentSlot> {
+        self.lifecycle.lock().extras.slot.clone()
+    }
+}

@@ -1,0 +1,54 @@
+//! Who is responsible for stopping, restarting and draining an actor.
+//!
+//! An *owner* is an actor that has started children with `Cx::child`. Together with those children and their descendants
+//! it forms a *unit*, which is busy while any member is, and drains as a whole.
+
+use std::sync::atomic::AtomicBool;
+
+use super::Core;
+use crate::spawn::Options;
+
+/// An actor's place in the supervision tree.
+pub(crate) struct Supervision {
+    is_stopped_by_another: bool,
+    will_be_restarted: bool,
+    /// Whether the actor is below the owner of a [unit](crate::drain::unit), or below a supervisor on another node, which may be in one.
+    pub(crate) may_be_in_unit: bool,
+    /// See `Cx::serve_until_stopped`.
+    pub(crate) is_exempt_from_drain: AtomicBool,
+}
+
+impl Supervision {
+    #[inline]
+    pub(super) fn new(options: &Options) -> Self {
+        Self {
+            is_stopped_by_another: options.is_stopped_by_another(),
+            will_be_restarted: options.will_be_restarted(),
+            may_be_in_unit: options.is_stopped_by_owner
+                || (options.has_supervisor_on_any_node() && parent_may_be_in_unit(options)),
+            is_exempt_from_drain: false.into(),
+        }
+    }
+}
+
+/// A supervisor's child belongs to the same unit as its parent, the supervisor.
+fn parent_may_be_in_unit(options: &Options) -> bool {
+    let Some(parent) = &options.parent else { return false };
+    match parent.home().local_cell(parent.serial()) {
+        Some(parent) => parent.core().supervision.may_be_in_unit,
+        // This node cannot tell whether a supervisor on another node belongs to a unit.
+        None => true,
+    }
+}
+
+impl Core {
+    /// Whether a supervisor, an owner, or the host of the actor's key, is responsible for stopping the actor.
+    pub(crate) fn is_supervised(&self) -> bool {
+        self.supervision.is_stopped_by_another
+    }
+
+    /// Whether another instance follows if this one exits abnormally.
+    pub(crate) fn will_be_restarted(&self) -> bool {
+        self.supervision.will_be_restarted
+    }
+}
