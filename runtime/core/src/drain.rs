@@ -11,6 +11,7 @@
 //! It also settles for the continuations of `Cx::then`. Any message may start one of those, so the first that does so after
 //! the mark ends that wait, and the continuations finish behind a shut mailbox.
 
+pub(crate) mod following;
 pub(crate) mod quiescence;
 pub(crate) mod unit;
 pub(crate) mod work_tracking;
@@ -27,6 +28,7 @@ use crate::proto::retry::RECHECK_INTERVAL;
 use crate::reason::ExitReason;
 use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
+use following::WorkToken;
 use work_tracking::{Hold, Marker, Watch};
 
 /// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
@@ -39,6 +41,8 @@ pub(crate) enum DrainMarker {
     Round(Arc<Marker>),
     /// The actor itself is being drained.
     Drain(Weak<dyn AnyCell>),
+    /// A drain [follows](following) the casts that another node has sent.
+    Followed { _token: Arc<WorkToken> },
 }
 
 impl Drop for DrainMarker {

@@ -22,6 +22,7 @@ pub(crate) mod postponed;
 mod pressure;
 pub(crate) mod queue;
 mod remote_backpressure;
+mod remote_casts;
 mod stopping;
 mod sync;
 mod typed;
@@ -30,7 +31,7 @@ mod waiting_senders;
 
 pub(crate) use arrived::Arrived;
 pub use item::Overflow;
-pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Origin, Refused, Traced};
+pub(crate) use item::{AnyQueue, Baggage, Dropped, Fill, Item, Origin, Refused, Traced};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
 use stopping::StopRequest;
 use sync::{MutexGuard, Ordering};

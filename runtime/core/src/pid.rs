@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
+use crate::drain::following::Following;
 use crate::identity::{Incarnation, NodeId, NodeInstance};
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
@@ -79,6 +80,12 @@ impl AnyPid {
     /// The peer that stands for the actor's node, which may be this node.
     pub(crate) fn home(&self) -> &Arc<Peer> {
         self.home.original.as_ref().unwrap_or(&self.home)
+    }
+
+    /// The state for following work on the node to which this pid is bound.
+    #[inline]
+    pub(crate) fn following(&self) -> &Following {
+        &self.home.following
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod carrier;
 pub(crate) mod decoding;
 pub(crate) mod delivery;
 pub(crate) mod evolving;
+mod followed;
 pub(crate) mod idle_sessions;
 pub(crate) mod ingress;
 pub(crate) mod interface;

@@ -59,7 +59,7 @@ pub(crate) mod returns;
 pub(crate) mod router;
 mod sent_calls;
 mod sharing;
-mod shutdown;
+pub(crate) mod shutdown;
 mod starts;
 pub(crate) mod supervised_groups;
 pub(crate) mod wait_clock;

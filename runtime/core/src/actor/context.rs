@@ -384,7 +384,8 @@ impl<A: Actor> Cx<A> {
     ///
     /// A drain waits for the items that are ready, within its time limit. A keyed actor that moves reads them for half of its
     /// `shutdown` time, and a singleton for 2.5 s; a backlog that is left is reported as `StreamCutOff`. A stream whose
-    /// `size_hint` is endless, such as an `IntervalStream` or a merge with one, counts as a periodic timer and is not awaited.
+    /// `size_hint` is endless, such as an `IntervalStream`, counts as a periodic timer and is not awaited, unless it is merged,
+    /// chained or a `dyn Stream`.
     #[cfg(feature = "streams")]
     pub fn stream(
         &self,

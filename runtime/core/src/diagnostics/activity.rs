@@ -205,6 +205,11 @@ impl Activity {
         self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
     }
 
+    /// Whether the actor is in the handler of an event. All events share the last index.
+    pub(crate) fn is_handling_event(&self) -> bool {
+        usize::from(self.handler.load(Relaxed)) + 1 == self.methods.len()
+    }
+
     /// Whether the actor is in `init`.
     pub(super) fn is_starting(&self) -> bool {
         self.handler.load(Relaxed) == INIT

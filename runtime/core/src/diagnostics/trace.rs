@@ -230,7 +230,7 @@ pub(crate) fn within<'a, A: Actor, F: Future + Send + 'a>(
     boxed_within(context, core, A::IS_BUILT_IN, Box::pin(handler))
 }
 
-fn boxed_within<'a, T>(
+pub(crate) fn boxed_within<'a, T>(
     context: TraceContext,
     core: &Core,
     is_built_in: bool,

@@ -15,6 +15,7 @@ use crate::actor::events::Info;
 use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::TimerFired;
 use crate::diagnostics::activity::Activity;
+use crate::drain::following::WorkToken;
 use crate::drain::quiescence::{Members, Scope};
 use crate::drain::{CheckDrained, DrainMarker};
 use crate::node::Node;
@@ -182,7 +183,10 @@ impl Inlet {
         let origin = match incoming {
             Incoming::Work => Some(Origin::Inside),
             Incoming::Remote => {
-                watch.has_remote_senders.store(true, SeqCst);
+                // Work that comes back to a pid is no reason to move its actor early.
+                if watch.scope != Scope::Node || !WorkToken::is_delivering_to_pid() {
+                    watch.has_remote_senders.store(true, SeqCst);
+                }
                 Some(Origin::Outside)
             }
             Incoming::Event(info)

@@ -12,9 +12,8 @@ use crate::call::reply::{AnyReply, ReplyTo};
 use crate::call::tracking::{Recorded, Tracking};
 use crate::codec::Encoding;
 use crate::codec::envelope::Envelope;
-use crate::diagnostics::trace::TraceContext;
 use crate::error::CastError;
-use crate::mailbox::{AnyMailbox, Refused};
+use crate::mailbox::{AnyMailbox, Baggage, Refused};
 use crate::message::erased::{self, AnyMessage, Typed, other_type};
 
 /// In these methods, `message` is a [`Typed`] message of the proxy, and `wrapped` is one of the implementer.
@@ -76,9 +75,9 @@ impl<'a> Lent<'a> {
     pub(crate) async fn push_when_room(
         &mut self,
         to: &AnyMailbox,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> bool {
-        self.is_pushed = to.push_when_room(&mut *self.wrapped, trace).await;
+        self.is_pushed = to.push_when_room(&mut *self.wrapped, baggage).await;
         self.is_pushed
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::events::Info;
 
 use crate::diagnostics::trace::TraceContext;
+use crate::drain::following::WorkToken;
 use crate::mailbox::queue::Queue;
 
 /// What happens to a message that arrives when the mailbox is full.
@@ -35,21 +36,28 @@ pub enum Overflow {
 #[derive(Debug)]
 pub(crate) enum Item<M> {
     Message(M),
-    /// A message with a trace. It is boxed because few messages have one.
+    /// A message with [`Baggage`]. It is boxed because few messages have any.
     Traced(Box<Traced<M>>),
     Info(Info),
 }
 
 #[derive(Debug)]
 pub(crate) struct Traced<M> {
-    pub(crate) trace: TraceContext,
+    pub(crate) baggage: Box<Baggage>,
     pub(crate) message: M,
 }
 
+/// What a message inherits from the code that sends it, and passes on to its handler.
+#[derive(Debug, Clone)]
+pub(crate) struct Baggage {
+    pub(crate) trace: Option<TraceContext>,
+    pub(crate) token: Option<WorkToken>,
+}
+
 impl<M> Item<M> {
-    pub(crate) fn new(message: M, trace: Option<TraceContext>) -> Self {
-        match trace {
-            Some(trace) => Self::Traced(Box::new(Traced { trace, message })),
+    pub(crate) fn new(message: M, baggage: Option<Box<Baggage>>) -> Self {
+        match baggage {
+            Some(baggage) => Self::Traced(Box::new(Traced { baggage, message })),
             None => Self::Message(message),
         }
     }

@@ -314,6 +314,7 @@ fn peer_is_told_last_whether_it_is_to_pause() {
                     let key = ReceiverKey(7);
                     let arrival = Arrival {
                         casts: &[],
+                        is_call: false,
                         peer: &peer,
                         key,
                         bytes: 1,

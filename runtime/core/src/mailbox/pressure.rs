@@ -1,6 +1,7 @@
 //! The state that most mailboxes never need: waiting senders, the size of messages from other nodes, and watches.
 
 use super::guards::Guards;
+use super::remote_casts::RemoteCasts;
 use super::waiting_senders::{WaitFor, WaitList, Wakeups};
 use super::{REMOTE_BYTES_MAX, State, StopRequest};
 use crate::drain::work_tracking::{Incoming, Inlet};
@@ -26,6 +27,7 @@ pub(super) struct Pressure {
     pub(super) batch_bytes_each: u64,
     /// The watches that are told of each message and event.
     pub(super) watches: Vec<Inlet>,
+    pub(super) remote_casts: RemoteCasts,
 }
 
 impl Unset for Pressure {
@@ -38,6 +40,7 @@ impl Unset for Pressure {
         queue_bytes: 0,
         batch_bytes_each: 0,
         watches: Vec::new(),
+        remote_casts: RemoteCasts::EMPTY,
     };
 }
 

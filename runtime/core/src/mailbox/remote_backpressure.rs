@@ -24,6 +24,7 @@ pub(crate) struct Arrival<'a> {
     pub(crate) key: ReceiverKey,
     pub(crate) bytes: usize,
     pub(crate) casts: &'a [Cast<'a>],
+    pub(crate) is_call: bool,
     pub(crate) actor: &'static ActorType,
 }
 
@@ -106,6 +107,10 @@ impl AnyMailbox {
         state.note_pushed(count);
         state.tell_watches(Incoming::Remote);
         state.pressure.queue_bytes += bytes;
+        if !arrival.is_call && !arrival.actor.is_built_in {
+            let last = state.pushed;
+            state.pressure.remote_casts.note(arrival.peer, count as u64, last, self.handled());
+        }
 
         let mut verdict = Verdict::Go;
         if !has_room {

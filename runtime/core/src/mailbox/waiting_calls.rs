@@ -4,7 +4,7 @@
 
 use super::AnyMailbox;
 use super::typed::State;
-use crate::diagnostics::trace::TraceContext;
+use crate::mailbox::Baggage;
 use crate::message::erased::AnyMessage;
 
 /// The place of a waiting call.
@@ -27,12 +27,14 @@ impl AnyMailbox {
     pub(crate) async fn push_call_when_room(
         &self,
         call: &mut dyn AnyMessage,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> bool {
         let method = call.guarded();
         let place = self.take_place(method);
-        self.append_when_room(method, Some(place.number), &mut |queue| call.append_to(queue, trace))
-            .await
+        self.append_when_room(method, Some(place.number), &mut |queue| {
+            call.append_to(queue, baggage.clone())
+        })
+        .await
     }
 
     fn take_place(&self, method: Option<usize>) -> Place<'_> {

@@ -19,8 +19,8 @@ use super::remote_backpressure::Paused;
 use super::sync::Ordering;
 use super::typed::State;
 use super::{AnyMailbox, AnyQueue, Refused};
-use crate::diagnostics::trace::TraceContext;
 use crate::drain::work_tracking::Incoming;
+use crate::mailbox::Baggage;
 use crate::message::erased::AnyMessage;
 use crate::ordered::OrdMap;
 use crate::panics::wake;
@@ -262,17 +262,19 @@ impl AnyMailbox {
     pub(crate) async fn push_when_room(
         &self,
         message: &mut dyn AnyMessage,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> bool {
-        self.append_when_room(message.guarded(), None, &mut |queue| message.append_to(queue, trace))
-            .await
+        self.append_when_room(message.guarded(), None, &mut |queue| {
+            message.append_to(queue, baggage.clone())
+        })
+        .await
     }
 
     /// Like [`AnyMailbox::push_when_room`], but exceeds the capacity instead of waiting. The sender must bound its messages.
     pub(crate) fn push_exempt(
         &self,
         message: &mut dyn AnyMessage,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> bool {
         let mut locked = self.locked.lock();
         if locked.state.refuses_messages {
@@ -281,7 +283,7 @@ impl AnyMailbox {
 
         locked.state.note_pushed(1);
         locked.state.tell_watches(Incoming::Local);
-        message.append_to(&mut locked.queue, trace);
+        message.append_to(&mut locked.queue, baggage);
         self.wake(locked);
         true
     }

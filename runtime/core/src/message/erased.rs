@@ -15,11 +15,10 @@ use crate::codec::envelope::Envelope;
 use crate::codec::fingerprint::Checks;
 use crate::codec::{self, Encoding, MethodId};
 use crate::diagnostics::timings::TypeTimings;
-use crate::diagnostics::trace::TraceContext;
 use crate::error::{CallError, CastError};
 use crate::interface::table::Implementation;
 use crate::mailbox::queue::Queue;
-use crate::mailbox::{AnyQueue, Item, Origin, Overflow, Refused};
+use crate::mailbox::{AnyQueue, Baggage, Item, Origin, Overflow, Refused};
 use crate::node::Node;
 use crate::remote::evolving::{self, Reader};
 use crate::remote::peer::Peer;
@@ -181,7 +180,7 @@ pub(crate) trait AnyMessage: Any + Send {
     fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>>;
 
     /// Moves the message to the end of a queue of its type.
-    fn append_to(&mut self, queue: &mut dyn AnyQueue, trace: Option<TraceContext>);
+    fn append_to(&mut self, queue: &mut dyn AnyQueue, baggage: Option<Box<Baggage>>);
 }
 
 /// An item of a mailbox of any type.
@@ -222,12 +221,12 @@ impl<A: Actor> Typed<A> {
 
     /// Boxes the message of an item, for code that does not know the actor type.
     pub(crate) fn erase(item: Item<A::Message>) -> AnyItem {
-        let (message, trace) = match item {
+        let (message, baggage) = match item {
             Item::Message(message) => (message, None),
-            Item::Traced(traced) => (traced.message, Some(traced.trace)),
+            Item::Traced(traced) => (traced.message, Some(traced.baggage)),
             Item::Info(info) => return Item::Info(info),
         };
-        Item::new(Box::new(Self::new(message)), trace)
+        Item::new(Box::new(Self::new(message)), baggage)
     }
 
     /// Undoes [`Typed::erase`].
@@ -235,7 +234,7 @@ impl<A: Actor> Typed<A> {
         match item {
             Item::Message(mut message) => Item::Message(Self::take_from(&mut *message)),
             Item::Traced(mut traced) => {
-                Item::new(Self::take_from(&mut *traced.message), Some(traced.trace))
+                Item::new(Self::take_from(&mut *traced.message), Some(traced.baggage))
             }
             Item::Info(info) => Item::Info(info),
         }
@@ -315,10 +314,10 @@ impl<A: Actor> AnyMessage for Typed<A> {
         Err(refused)
     }
 
-    fn append_to(&mut self, queue: &mut dyn AnyQueue, trace: Option<TraceContext>) {
+    fn append_to(&mut self, queue: &mut dyn AnyQueue, baggage: Option<Box<Baggage>>) {
         let queue: &mut dyn Any = queue;
         let Some(queue) = queue.downcast_mut::<Queue<Item<A::Message>>>() else { other_type() };
-        queue.push_back(Item::new(self.take(), trace));
+        queue.push_back(Item::new(self.take(), baggage));
     }
 }
 

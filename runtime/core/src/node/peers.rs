@@ -163,7 +163,9 @@ impl Node {
         }
         let make = || {
             let timers = Some(Arc::clone(self.timers()));
-            let peer = Peer::new(instance.clone(), false, Arc::downgrade(self.original()), timers);
+            let mut peer =
+                Peer::new(instance.clone(), false, Arc::downgrade(self.original()), timers);
+            peer.following = Arc::clone(&self.own_peer().following);
             Arc::new(peer.with_limits(self.0.peer_limits))
         };
         Arc::clone(&*self.0.peers.entry(instance.clone()).or_insert_with(make))

@@ -70,6 +70,9 @@ impl Node {
 
         if is_first {
             tracing::info!(node = %self.name(), "node shutting down");
+            if !drain_time.is_zero() {
+                self.begin_following();
+            }
             let guard = ShutdownGuard { node: self.clone() };
             self.run(async move { guard.node.shut_down_gracefully(drain_time).await });
         }
@@ -149,6 +152,7 @@ impl Node {
         self.announce_stopping();
         if !drain_time.is_zero() {
             self.finish_work().await;
+            self.end_following();
         }
 
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::codec::Check;
 use crate::diagnostics::trace;
+use crate::drain::following::WorkToken;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::{self, Decoding};
@@ -136,6 +137,29 @@ impl Batch<'_> {
     #[inline(never)]
     fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
+        let Header::Followed { call, is_cast_to_pid } = header else {
+            return self.dispatch(header, check, tail);
+        };
+
+        let (check, envelope) = Check::split(tail);
+        let (header, tail) = split(envelope)?;
+        if !header.has_trace() && header.context().is_none() {
+            return Err(ProtocolViolation(
+                "received a request to follow a message that does not invoke a method".to_owned(),
+            ));
+        }
+
+        let token = self.session.source().from.accept_token(call, is_cast_to_pid);
+        WorkToken::sync_scope(Some(token), || self.dispatch(header, check, tail))
+    }
+
+    #[inline]
+    fn dispatch(
+        &mut self,
+        header: Header,
+        check: Check<'_>,
+        tail: &[u8],
+    ) -> Result<(), ProtocolViolation> {
         let is_answer = matches!(
             header,
             Header::Reply { .. } | Header::ReplyError { .. } | Header::Spawned { .. }

@@ -51,9 +51,10 @@ type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcar
 impl<A: Actor> ActorCell<A> {
     /// Decodes the messages of `delivery`, and appends them to the mailbox.
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
+        let is_call = delivery.back.is_some();
         let mut messages = Arrived::with_capacity(delivery.casts.len());
         let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
-            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.baggage()));
             Ok(())
         });
 
@@ -73,6 +74,7 @@ impl<A: Actor> ActorCell<A> {
             key,
             bytes,
             casts: delivery.casts,
+            is_call,
             actor: ActorType::of::<A>(),
         };
         let verdict = self.mailbox.push_arrived(&mut messages, &arrival);

@@ -18,6 +18,7 @@ use super::locator::{CAST_WAIT_MAX, Retry};
 use super::pool::Offer;
 use super::router::{ActiveRoute, Binding, Instance, Queued, Router, Unsent};
 use crate::diagnostics::problems::Problem;
+use crate::drain::following::{QueuedToken, WorkToken};
 use crate::escaped::Escaped;
 use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::proto::routing::Step;
@@ -177,7 +178,9 @@ impl Driver {
     /// Offers a cast to an instance. If that refuses it, waits until the next attempt is due.
     async fn send(&mut self, to: &Instance, mut cast: Queued) {
         let router = Arc::clone(&self.router);
-        let Some(Offer { member: to, sent }) = offer(&router, to, &mut cast) else {
+        let token = cast.metadata.token.as_deref().and_then(QueuedToken::upgrade);
+        let offered = WorkToken::sync_scope(token, || offer(&router, to, &mut cast));
+        let Some(Offer { member: to, sent }) = offered else {
             return router.route.lock().put_back(cast);
         };
 
@@ -218,7 +221,9 @@ impl Driver {
                     elsewhere.await;
                     false
                 };
-                let is_delivered = first(cell.push_when_room(&mut *cast.message), given_up).await;
+                let token = cast.metadata.token.as_deref().and_then(QueuedToken::upgrade);
+                let pushing = WorkToken::scope(token, cell.push_when_room(&mut *cast.message));
+                let is_delivered = first(pushing, given_up).await;
                 if !is_delivered {
                     router.route.lock().put_back(cast);
                 }

@@ -16,7 +16,7 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
 /// How long a shutdown waits for a peer's answer, or for the next queued cast to be delivered.
-const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Node {
     /// Waits until every cast that the routers have sent so far has been accepted or returned. Returns `false` if a peer
@@ -165,7 +165,7 @@ impl Node {
         self.routing_peers().into_iter().all(|peer| Receipt::for_all(peer).is_confirmed())
     }
 
-    pub(super) fn routing_peers(&self) -> Vec<Arc<Peer>> {
+    pub(crate) fn routing_peers(&self) -> Vec<Arc<Peer>> {
         let nodes = self.nodes().into_iter().chain(self.hidden_nodes());
         nodes.filter_map(|node| self.connected_peer(&node)).collect()
     }

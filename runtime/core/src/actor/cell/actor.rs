@@ -13,12 +13,13 @@ use crate::call::full_mailbox::Pushing;
 use crate::call::reply::RemoteCall;
 use crate::diagnostics::activity::Activity;
 use crate::diagnostics::problems::Loss;
-use crate::diagnostics::trace::{self, TraceContext};
+use crate::diagnostics::trace;
+use crate::drain::following::WorkToken;
 use crate::drain::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::error::{CallError, CastError};
 use crate::hosting::backlog::{self, Part};
 use crate::interface::adapter::Lent;
-use crate::mailbox::{AnyMailbox, Fill, Mailbox, Origin, Overflow, Refused, Verdict};
+use crate::mailbox::{AnyMailbox, Baggage, Fill, Mailbox, Origin, Overflow, Refused, Verdict};
 use crate::message::erased::{ActorType, AnyItem, AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::{catch_panic, discard};
@@ -94,10 +95,10 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
-    /// Like [`Mailbox::try_push`], but also returns the message if it may need a trace context.
+    /// Like [`Mailbox::try_push`], but also returns the message if it may need [`Baggage`].
     #[inline]
     pub(crate) fn try_push(&self, message: A::Message) -> Result<(), A::Message> {
-        if trace::is_wanted() { Err(message) } else { self.mailbox.try_push(message) }
+        if may_have_baggage(&self.core) { Err(message) } else { self.mailbox.try_push(message) }
     }
 
     #[inline(never)]
@@ -115,7 +116,7 @@ impl<A: Actor> ActorCell<A> {
         message: A::Message,
         origin: Origin,
     ) -> Result<(), Refused<A::Message>> {
-        match self.mailbox.push_with_policy(message, self.trace(), origin) {
+        match self.mailbox.push_with_policy(message, self.baggage(), origin) {
             Ok(None) => Ok(()),
             Ok(Some(dropped)) => {
                 self.any().drop_message(&mut Typed::<A>::new(dropped));
@@ -150,15 +151,32 @@ impl<A: Actor> ActorCell<A> {
     }
 
     #[inline]
-    pub(crate) fn trace(&self) -> Option<TraceContext> {
-        trace_for(&self.core)
+    pub(crate) fn baggage(&self) -> Option<Box<Baggage>> {
+        baggage_for(&self.core, A::IS_BUILT_IN)
     }
 }
 
-/// Returns the trace context for a message that is being sent to the actor, if a subscriber has enabled traces.
+/// Whether a subscriber has enabled traces, or a drain follows work on the actor's node.
 #[inline]
-fn trace_for(core: &Core) -> Option<TraceContext> {
-    if trace::is_wanted() { trace::outgoing_to(core.pid()) } else { None }
+fn may_have_baggage(core: &Core) -> bool {
+    trace::is_wanted() || core.pid().following().is_active()
+}
+
+/// Returns the baggage of a message that is being sent to the actor.
+#[inline]
+fn baggage_for(core: &Core, is_built_in: bool) -> Option<Box<Baggage>> {
+    if may_have_baggage(core) { collect_baggage(core.pid(), is_built_in) } else { None }
+}
+
+#[cold]
+#[inline(never)]
+fn collect_baggage(to: &AnyPid, is_built_in: bool) -> Option<Box<Baggage>> {
+    let trace = if trace::is_wanted() { trace::outgoing_to(to) } else { None };
+    let token = if is_built_in { None } else { WorkToken::current(to.home()) };
+    if trace.is_none() && token.is_none() {
+        return None;
+    }
+    Some(Box::new(Baggage { trace, token }))
 }
 
 /// Fails a call that the mailbox has refused, unless it may wait for room.
@@ -178,9 +196,9 @@ fn on_call_refused(
 
     let node = cell.core().pid().home().owner().ok_or(CastError::NoProc)?;
     let mut call = call.boxed();
-    let trace = trace_for(cell.core());
+    let baggage = cell.baggage();
     let push = Box::pin(async move {
-        let is_pushed = cell.mailbox().push_call_when_room(&mut *call, trace).await;
+        let is_pushed = cell.mailbox().push_call_when_room(&mut *call, baggage).await;
         if !is_pushed {
             cell.refuse(&mut *call, CallError::NoProc);
         }
@@ -190,24 +208,28 @@ fn on_call_refused(
 }
 
 impl dyn ActorRecord {
+    fn baggage(&self) -> Option<Box<Baggage>> {
+        baggage_for(self.core(), self.actor_type().is_built_in)
+    }
+
     pub(crate) fn report_loss(&self, loss: Loss, count: u64, why: &dyn fmt::Display) {
         (self as &dyn AnyCell).report_loss(loss, count, why);
     }
 
     /// See [`AnyMailbox::push_when_room`].
     pub(crate) async fn push_when_room(&self, message: &mut dyn AnyMessage) -> bool {
-        let trace = trace_for(self.core());
+        let baggage = self.baggage();
         let Some(adapter) = self.actor_type().adapter_for(message.actor_type()) else {
-            return self.mailbox().push_when_room(message, trace).await;
+            return self.mailbox().push_when_room(message, baggage).await;
         };
 
         let mut lent = Lent::new(adapter, message);
-        lent.push_when_room(self.mailbox(), trace).await
+        lent.push_when_room(self.mailbox(), baggage).await
     }
 
     /// Appends a call even if the mailbox is full, and refuses it if the mailbox is closed.
     pub(crate) fn push_exempt_call(&self, call: &mut dyn AnyMessage) {
-        if !self.mailbox().push_exempt(call, trace_for(self.core())) {
+        if !self.mailbox().push_exempt(call, self.baggage()) {
             self.refuse(call, CallError::NoProc);
         }
     }

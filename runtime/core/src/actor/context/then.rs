@@ -11,6 +11,7 @@ use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace::CapturedTrace;
 use crate::drain::PendingReplies;
+use crate::drain::following::WorkToken;
 use crate::drain::work_tracking::Incoming;
 use crate::hosting::handoff::Busy;
 use crate::panics::caught;
@@ -26,6 +27,7 @@ pub(crate) struct Continuation {
     resume: Box<Resume>,
     owner: Arc<dyn AnyCell>,
     trace: CapturedTrace,
+    token: Option<WorkToken>,
     /// Makes a drain wait until the closure has run, or was cancelled.
     _pending: Arc<PendingReplies>,
     /// Does the same for a passivation.
@@ -65,9 +67,11 @@ impl<A: Actor> Cx<A> {
         }
 
         let owner: Arc<dyn AnyCell> = self.cell();
+        let token = WorkToken::current(owner.core().pid().home());
         let task = self.task(async move {
+            let work = WorkToken::scope(token.clone(), async { work.await });
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
-            let output = caught(OWNER.scope(Arc::clone(&owner), async { work.await })).await;
+            let output = caught(OWNER.scope(Arc::clone(&owner), work)).await;
             let resume = Box::new(move |actor: &mut dyn Any, cx: &mut dyn Any| {
                 let (Some(actor), Some(cx)) = (actor.downcast_mut(), cx.downcast_mut()) else {
                     unreachable!("a task reports to the actor that has started it")
@@ -79,6 +83,7 @@ impl<A: Actor> Cx<A> {
                 resume,
                 owner,
                 trace: CapturedTrace::current(),
+                token,
                 _pending: pending,
                 _busy: busy,
             }
@@ -110,7 +115,9 @@ impl Continuation {
         };
         let continuation = done.result?;
         let _entered = continuation.trace.enter();
-        OWNER.sync_scope(continuation.owner, || (continuation.resume)(actor, cx))
+        WorkToken::sync_scope(continuation.token, || {
+            OWNER.sync_scope(continuation.owner, || (continuation.resume)(actor, cx))
+        })
     }
 }
 

@@ -1,21 +1,39 @@
-//! Runs a handler within a tracing span. The futures are boxed, so that they do not enlarge every actor's task.
+//! Runs a handler with its baggage. The futures are boxed, so that they do not enlarge every actor's task.
 
 use crate::actor::cell::ActorCell;
 use crate::actor::context::Cx;
 use crate::actor::events::Info;
+use crate::actor::lifecycle::Core;
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace::{self, Within};
-use crate::mailbox::Traced;
+use crate::drain::following::WorkToken;
+use crate::mailbox::{Baggage, Traced};
+use crate::remote::carrier::BoxFuture;
 
-/// Handles a message in the trace of its sender.
+/// Handles a message with the trace and the token of its sender.
 pub(super) fn handle<'a, A: Actor>(
     actor: &'a mut A,
     traced: Traced<A::Message>,
     cx: &'a mut Cx<A>,
     cell: &ActorCell<A>,
-) -> Within<'a, Result<()>> {
-    let handler = actor.handle(traced.message, cx);
-    trace::within::<A, _>(traced.trace, cell.core(), handler)
+) -> BoxFuture<'a, Result<()>> {
+    let handler = Box::pin(actor.handle(traced.message, cx));
+    with_baggage(*traced.baggage, cell.core(), A::IS_BUILT_IN, handler)
+}
+
+fn with_baggage<'a>(
+    baggage: Baggage,
+    core: &Core,
+    is_built_in: bool,
+    mut handler: BoxFuture<'a, Result<()>>,
+) -> BoxFuture<'a, Result<()>> {
+    if let Some(trace) = baggage.trace {
+        handler = trace::boxed_within(trace, core, is_built_in, handler);
+    }
+    if baggage.token.is_some() {
+        handler = Box::pin(WorkToken::scope(baggage.token, handler));
+    }
+    handler
 }
 
 /// Handles an event in a span of its own.

@@ -6,6 +6,7 @@
 //!
 //! Polling cannot tell a backlog from an interval whose reader is slow, since both are always ready. So a stop relies on the
 //! `size_hint`: a stream that declares itself *endless* counts as a periodic timer, and the ready items of any other are work.
+//! A merge of an interval and a channel declares the same, so a stream whose type may hide a second source is work too.
 //!
 //! `cx.stream` is a Cargo feature, because local actors do not otherwise need `futures-core`.
 
@@ -35,6 +36,9 @@ const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// This many items in a row are a backlog. A single one may be periodic.
 const BACKLOG_LEN_MIN: u64 = 2;
+
+/// Parts of the names of the types that combine streams in `tokio-stream` and `futures`, or that erase a stream's type.
+const COMBINED_TYPES: [&str; 4] = ["::Merge<", "::StreamMap<", "::Chain<", "dyn "];
 
 /// The streams of one actor.
 #[derive(Default)]
@@ -180,6 +184,13 @@ impl Streams {
     }
 }
 
+/// Whether a stream declares itself endless, and is not known to combine sources, of which one may have a backlog.
+fn is_only_endless<S: Stream>(stream: &S) -> bool {
+    let name = std::any::type_name::<S>();
+    stream.size_hint() == (usize::MAX, None)
+        && !COMBINED_TYPES.iter().any(|part| name.contains(part))
+}
+
 impl Tasks {
     pub(crate) fn start_stream(
         &self,
@@ -188,7 +199,7 @@ impl Tasks {
         stream: impl Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
         let task = TaskRef(node.next_ref());
-        let is_endless = stream.size_hint() == (usize::MAX, None);
+        let is_endless = is_only_endless(&stream);
         let mut stream = Box::pin(stream);
         let mut is_first = true;
         let poll_item = Box::new(move |context: &mut Context<'_>| {

@@ -12,7 +12,14 @@ fn peer() -> Arc<Peer> {
 const KEY: ReceiverKey = ReceiverKey(7);
 
 fn arrival(peer: &Arc<Peer>, bytes: usize) -> Arrival<'_> {
-    Arrival { peer, key: KEY, bytes, casts: &[], actor: ActorType::of::<Supervisor>() }
+    Arrival {
+        peer,
+        key: KEY,
+        bytes,
+        casts: &[],
+        is_call: false,
+        actor: ActorType::of::<Supervisor>(),
+    }
 }
 
 #[test]

@@ -6,9 +6,8 @@
 //! Nothing here waits. Under `Overflow::Wait` the message is refused, and a sender that can wait does so in `waiting_senders`.
 
 use super::{LockedQueue, Mailbox, State};
-use crate::diagnostics::trace::TraceContext;
 use crate::drain::work_tracking::Incoming;
-use crate::mailbox::{AnyMailbox, Dropped, Item, Origin, Overflow, Refused};
+use crate::mailbox::{AnyMailbox, Baggage, Dropped, Item, Origin, Overflow, Refused};
 
 /// What happens to a new message.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +28,7 @@ impl<M: Send + 'static> Mailbox<M> {
     pub(crate) fn push_with_policy(
         &self,
         message: M,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
         origin: Origin,
     ) -> Result<Dropped<M>, Refused<M>> {
         let mut locked = match self.shared.locked.try_lock() {
@@ -44,11 +43,11 @@ impl<M: Send + 'static> Mailbox<M> {
         if matches!(origin, Origin::Remote { .. }) || state.is_room_check_due() {
             let admission = self.admit(state, (self.guarded_method_of)(&message), origin);
             if admission != Admission::Append {
-                return self.push_when_full(locked, message, trace, admission);
+                return self.push_when_full(locked, message, baggage, admission);
             }
         }
 
-        self.append(locked, Item::new(message, trace));
+        self.append(locked, Item::new(message, baggage));
         Ok(None)
     }
 
@@ -61,7 +60,7 @@ impl<M: Send + 'static> Mailbox<M> {
         &self,
         mut locked: LockedQueue<'_, M>,
         message: M,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
         admission: Admission,
     ) -> Result<Dropped<M>, Refused<M>> {
         match admission {
@@ -70,7 +69,7 @@ impl<M: Send + 'static> Mailbox<M> {
             Admission::Discard => Ok(Some(message)),
             Admission::ReplaceOldest => {
                 let dropped = locked.queue.take_first_message();
-                self.append(locked, Item::new(message, trace));
+                self.append(locked, Item::new(message, baggage));
                 Ok(dropped)
             }
         }

@@ -1,17 +1,16 @@
 //! Shorter forms of the mailbox's operations, for its unit tests and loom tests.
 
 use super::Mailbox;
-use crate::diagnostics::trace::TraceContext;
 use crate::mailbox::queue::Queue;
-use crate::mailbox::{Arrival, Arrived, Dropped, Item, Origin, Refused, Verdict};
+use crate::mailbox::{Arrival, Arrived, Baggage, Dropped, Item, Origin, Refused, Verdict};
 
 impl<M: Send + 'static> Mailbox<M> {
     pub(in crate::mailbox) fn push(
         &self,
         message: M,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> Result<Dropped<M>, Refused<M>> {
-        self.push_with_policy(message, trace, Origin::Local)
+        self.push_with_policy(message, baggage, Origin::Local)
     }
 
     pub(in crate::mailbox) fn push_all(
@@ -28,14 +27,15 @@ impl<M: Send + 'static> Mailbox<M> {
     pub(in crate::mailbox) async fn push_wait(
         &self,
         message: M,
-        trace: Option<TraceContext>,
+        baggage: Option<Box<Baggage>>,
     ) -> Result<(), M> {
         let method = (self.guarded_method_of)(&message);
         let mut unsent = Some(message);
         self.append_when_room(method, None, &mut |queue| {
             let queue: &mut dyn std::any::Any = queue;
             let queue = queue.downcast_mut::<Queue<Item<M>>>().expect("it is this mailbox's queue");
-            queue.push_back(Item::new(unsent.take().expect("it is appended once"), trace));
+            queue
+                .push_back(Item::new(unsent.take().expect("it is appended once"), baggage.clone()));
         })
         .await;
         match unsent {

@@ -194,6 +194,7 @@ impl Node {
             if !first_work.is_finished() {
                 let _ = (&mut first_work).await;
             }
+            self.finish_remote_work_before_refusing().await;
         };
         let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
@@ -248,6 +249,16 @@ impl Node {
         drop(self.hand_over(&routed));
     }
 
+    /// Waits for the work that has gone to other nodes. Singletons do not stay for it while other nodes use them.
+    async fn finish_remote_work_before_refusing(&self) {
+        let move_singletons = async {
+            self.until_remote_message(&self.movable_singletons()).await;
+            drop(self.hand_over(&self.movable_singletons()));
+            pending().await
+        };
+        first(self.finish_remote_work(), move_singletons).await;
+    }
+
     /// Runs a phase until its limit, and returns whether it has finished. Even without any time, the phase is polled once.
     async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) -> bool {
         let is_last = phase == Phase::Refuse;
@@ -291,7 +302,14 @@ impl Node {
 
     async fn until_program_is_quiet(&self) {
         self.0.requests.until_finished().await;
-        self.until_quiet(Scope::Node, &|| Some(self.program_actors()), None).await;
+        let list = || Some(self.program_actors());
+        self.until_quiet(Scope::Node, &list, None).await;
+
+        if self.has_remote_work() {
+            self.finish_remote_work().await;
+            // What has come back may have left work that takes no token, such as the items of a stream.
+            self.until_quiet(Scope::Node, &list, None).await;
+        }
     }
 
     /// Waits until another node sends a message to one of these actors.

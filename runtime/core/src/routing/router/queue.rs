@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Casting, Router, Unsent};
 use crate::codec::{Check, Encoding, MethodKey};
 use crate::diagnostics::trace::CapturedTrace;
+use crate::drain::following::{QueuedToken, WorkToken};
 use crate::error::CastError;
 use crate::message::erased::AnyMessage;
 use crate::panics::discard;
@@ -31,6 +32,7 @@ pub(in crate::routing) struct Queued {
 pub(in crate::routing) struct CastMetadata {
     pub(in crate::routing) lane: LaneKey,
     pub(in crate::routing) trace: CapturedTrace,
+    pub(in crate::routing) token: Option<Box<QueuedToken>>,
     pub(in crate::routing) accepted_at: Stamp,
     _room: Room,
 }
@@ -85,9 +87,21 @@ impl Router {
         CastMetadata {
             lane,
             trace: CapturedTrace::current(),
+            token: self.queued_token(),
             accepted_at,
             _room: share.take(bytes),
         }
+    }
+
+    /// Keeps the sender's token, if a drain follows its work.
+    fn queued_token(self: &Arc<Self>) -> Option<Box<QueuedToken>> {
+        let node = &self.context.node;
+        let token = WorkToken::current(node.own_peer())?;
+
+        let router = Arc::clone(self);
+        let is_deliverable =
+            move || router.context.locator.has_candidates(&router.key) || router.is_supervised();
+        Some(Box::new(token.hold_while_deliverable(node, is_deliverable)))
     }
 
     /// Turns casts into dead letters. The route must be unlocked, because dropping a message runs application code.
