@@ -157,6 +157,7 @@ impl SessionIngress {
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
             Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
+            Header::AwaitCasts { call } => self.peer.on_await_casts(&self.node, call),
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
@@ -192,7 +193,10 @@ impl SessionIngress {
             | Header::Down { .. } => self.on_signal(header),
 
             // Prefixes of other headers. The caller has already removed those that are well formed.
-            Header::Traced(_) | Header::TracedWide(_) | Header::TracedFlagged { .. } => {}
+            Header::Traced(_)
+            | Header::TracedWide(_)
+            | Header::TracedFlagged { .. }
+            | Header::Followed { .. } => {}
             Header::Checked => return Err(missing_fingerprint()),
         }
         Ok(())

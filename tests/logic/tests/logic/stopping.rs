@@ -2,6 +2,7 @@
 
 mod background;
 mod chains;
+mod remote;
 mod streams;
 
 use std::future::pending;

@@ -52,6 +52,8 @@ impl SessionIngress {
             | Header::AwaitExit { .. }
             | Header::AwaitStart { .. }
             | Header::AwaitChildren { .. }
+            | Header::Followed { .. }
+            | Header::AwaitCasts { .. }
             | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }

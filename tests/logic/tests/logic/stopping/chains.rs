@@ -1,4 +1,4 @@
-//! A drain does not wait for a cast that another node sends back, but no such cast vanishes.
+//! A drain does not wait for a cast that a timer on another node sends back, but no such cast vanishes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};

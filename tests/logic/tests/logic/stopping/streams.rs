@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use starlings::prelude::*;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
@@ -39,6 +39,13 @@ impl Reader {
         cx.stream(stream::iter((0..len).map(|_| Item)));
     }
 
+    /// Like a channel that is merged with an `IntervalStream`, this stream has a backlog and an endless `size_hint`.
+    #[call]
+    fn read_backlog_and_ticks(&self, cx: &mut Cx<Self>) {
+        let ticks = stream::repeat(secs(60)).then(sleep).map(|()| Item);
+        cx.stream(stream::iter(vec![Item; 30]).chain(ticks));
+    }
+
     #[info]
     async fn take(&self, _item: Item, cx: &mut Cx<Self>) {
         sleep(ms(100)).await;
@@ -52,6 +59,20 @@ impl Reader {
     fn terminate(&mut self, _reason: &ExitReason) {
         self.0.terminated.fetch_add(1, SeqCst);
     }
+}
+
+#[test]
+fn a_drain_waits_for_a_backlog_that_is_combined_with_an_interval() {
+    simulate(async |world| {
+        let node = draining(&world).await;
+        let tally = Arc::<Tally>::default();
+        let reader = node.spawn::<Reader>(Arc::clone(&tally)).await.unwrap();
+        reader.read_backlog_and_ticks().await.unwrap();
+
+        let took = time_of(node.shutdown()).await;
+        assert_eq!(tally.hops.load(SeqCst), 30);
+        assert!(took < secs(4), "{took:?}");
+    });
 }
 
 #[test]
