@@ -32,7 +32,7 @@ impl AnyMailbox {
         let method = call.guarded();
         let place = self.take_place(method);
         self.append_when_room(method, Some(place.number), &mut |queue| {
-            call.append_to(queue, baggage.clone())
+            call.append_to(queue, baggage.clone());
         })
         .await
     }

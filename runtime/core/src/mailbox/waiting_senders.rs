@@ -265,7 +265,7 @@ impl AnyMailbox {
         baggage: Option<Box<Baggage>>,
     ) -> bool {
         self.append_when_room(message.guarded(), None, &mut |queue| {
-            message.append_to(queue, baggage.clone())
+            message.append_to(queue, baggage.clone());
         })
         .await
     }

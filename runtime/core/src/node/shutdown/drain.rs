@@ -254,7 +254,7 @@ impl Node {
         let move_singletons = async {
             self.until_remote_message(&self.movable_singletons()).await;
             drop(self.hand_over(&self.movable_singletons()));
-            pending().await
+            pending::<()>().await;
         };
         first(self.finish_remote_work(), move_singletons).await;
     }

@@ -8,6 +8,7 @@ use crate::remote::wire::Header;
 
 impl SessionIngress {
     /// Delivers the signal in a header. Other headers are ignored.
+    #[expect(clippy::too_many_lines, reason = "it names every kind of envelope")]
     pub(super) fn on_signal(&self, header: Header) {
         let remote = |serial| self.remote_pid(serial);
         let (to, signal) = match header {
