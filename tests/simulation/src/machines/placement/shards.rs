@@ -240,7 +240,7 @@ impl Placer for Shards {
                     (cx.spawn(), Shape { slots: cx.setup.children, actor: "a".into() });
                 self.host = Some(host.clone());
                 self.apply(cx, |state, now, kind, outbox| {
-                    state.declare(now, (kind, shape), &host, outbox).expect("the only host");
+                    state.declare(now, (kind, shape), &host, false, outbox).expect("the only host");
                 });
             }
             Command::Cast(slot) => self.routes.entry(slot).or_default().casts += 1,
