@@ -11,6 +11,7 @@ use super::returns::Receipt;
 use super::router::Router;
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
@@ -56,10 +57,21 @@ impl Node {
     ///
     /// A delivery has not stalled while its receiver is in `init`, or while the drain has time left.
     pub(crate) async fn flush_deliverable(&self) {
+        let starts_end = Instant::now() + self.work_time_left().min(CAST_WAIT_MAX);
+        loop {
+            self.flush_until_stalled(starts_end).await;
+
+            let start_time = starts_end.saturating_duration_since(Instant::now());
+            if !self.wait_for_remote_member(start_time.max(self.drain_time_left())).await {
+                return;
+            }
+        }
+    }
+
+    async fn flush_until_stalled(&self, starts_end: Instant) {
         let queued = || self.count_deliverable();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
-        let starts_end = Instant::now() + self.work_time_left().min(CAST_WAIT_MAX);
         loop {
             let mut time_left = STALL_TIMEOUT.saturating_sub(progress_at.elapsed());
             if queued() > 0 {
@@ -88,6 +100,26 @@ impl Node {
                 }
             }
         }
+    }
+
+    /// Waits briefly, and returns `true`, if casts are queued for a process group of which a peer supervises a member.
+    async fn wait_for_remote_member(&self, time_left: Duration) -> bool {
+        let Some(routing) = self.find_extension::<Routing>() else { return false };
+        if time_left.is_zero() {
+            return false;
+        }
+
+        for router in routing.casting_routers() {
+            if router.queued() > 0
+                && let Some(group) = router.context.locator.group(&router.key)
+                && timeout(time_left, group.is_reserved_by_peer(self)).await == Ok(true)
+            {
+                // The peer is asked again, because it does not report that its supervisor has given up.
+                self.state_waiters().within(RECHECK_INTERVAL, || router.queued() == 0).await;
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether a router holds casts for an address that has an instance, or is going to have one.

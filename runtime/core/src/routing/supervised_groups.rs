@@ -1,8 +1,8 @@
 //! Counts the children of this node's supervisors that join each process group. While a group has any, the casts that this
 //! node holds for it do not expire, and a drain waits for them.
 //!
-//! Another node asks for the count only when its casts are about to expire. Announcing each reservation instead would cost
-//! every supervised member a message to every node.
+//! Another node asks for the count only when its casts are about to expire, or when it shuts down. Announcing each
+//! reservation instead would cost every supervised member a message to every node.
 
 use std::sync::Arc;
 

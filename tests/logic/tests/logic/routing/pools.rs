@@ -239,6 +239,28 @@ fn casts_wait_for_as_long_as_another_node_supervises_a_member() {
 }
 
 #[test]
+fn a_draining_sender_waits_for_the_restart_of_a_member_on_another_node() {
+    simulate(async |world| {
+        let startup = async |builder: NodeBuilder| plain(builder.drain_within(secs(20))).await;
+        let [a, b] = world.start(["a", "b"], startup).await.unwrap();
+        let log = Log::default();
+        let slow = Backoff::new(secs(10), secs(10));
+        supervise(&b, spec::<Worker>(log.clone()).group(GROUP).backoff(slow)).await;
+        let pool = pool(&a, Pick::Random);
+
+        b.kill(&pool.record(0).await.unwrap());
+        sleep(secs(1)).await;
+        pool.note(1).unwrap();
+        a.groups().get::<Worker>("unsupervised", Pick::Random).note(9).unwrap();
+
+        let began = Instant::now();
+        a.shutdown().await;
+        assert!(began.elapsed() < secs(15));
+        assert_each_once(&log, 2).await;
+    });
+}
+
+#[test]
 fn refs_to_pids_and_groups_work_on_the_node_that_receives_them() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
