@@ -16,6 +16,7 @@ pub(crate) mod unit;
 pub(crate) mod work_tracking;
 
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -29,7 +30,7 @@ use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
 use work_tracking::{Hold, Marker, Watch};
 
-/// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
+/// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies and continuations.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.
@@ -127,6 +128,11 @@ impl Owed {
             let _ = pending.0.set((self.add(), mark));
         }
     }
+}
+
+/// The part of a stop's time in which the actor may finish its work. A tenth stays for its `terminate`.
+pub(crate) fn time_before_terminate(stop_time: Duration) -> Duration {
+    stop_time - stop_time / 10
 }
 
 /// Makes a draining actor check repeatedly whether it may exit, because nothing reports that a stream has become idle.

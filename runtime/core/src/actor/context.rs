@@ -14,6 +14,7 @@ pub(crate) use common::Common;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 pub(crate) use then::Continuation;
+pub(crate) use then::finishing::finish_continuations;
 
 use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord, AnyCell};
@@ -82,9 +83,10 @@ impl<A: Actor> Cx<A> {
         self.common.node.spawn::<B>(args).child_of(self.me())
     }
 
-    /// Stops this actor after the current message. Its `terminate` runs.
+    /// Stops this actor after the current message, without waiting for an earlier [`Cx::then`]. Its `terminate` runs.
     pub fn stop(&self, reason: ExitReason) {
         crate::supervisor::note_own_stop(self.cell.core(), &reason);
+        self.common.abandon_continuations();
         self.note_closing();
         self.cell.mailbox.stop(reason);
     }

@@ -86,6 +86,8 @@ struct Extras {
     slot: Option<LentSlot>,
     /// The tasks, one-shot timers and deferred replies of a member of a unit.
     work: BusyCount,
+    /// Whether a stop has only the time for `terminate` left.
+    is_out_of_time: bool,
 }
 
 impl Unset for Extras {
@@ -96,6 +98,7 @@ impl Unset for Extras {
         handoff: None,
         slot: None,
         work: BusyCount::ZERO,
+        is_out_of_time: false,
     };
 }
 

@@ -19,7 +19,7 @@ use fairness::{AfterMessage, Fairness};
 use taken::{FastPath, Next, TakenMessages};
 
 use crate::actor::cell::ActorCell;
-use crate::actor::context::{Continuation, Cx};
+use crate::actor::context::{Continuation, Cx, finish_continuations};
 use crate::actor::start_and_exit::ExitReporter;
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace;
@@ -42,7 +42,7 @@ pub(super) fn serve<'a, A: Actor>(
     let mut taken = TakenMessages::new(cx);
 
     async move {
-        loop {
+        let reason = loop {
             // Nearly all messages take this fast path.
             let fast_path = taken.begin_first(actor, state.cell);
             if fast_path == FastPath::Ready {
@@ -78,7 +78,7 @@ pub(super) fn serve<'a, A: Actor>(
 
                         // The actor was asked to stop, or has finished draining.
                         taken.reject_if_draining(state.node);
-                        return Err(reason.to_reason());
+                        break reason.to_reason();
                     }
                 }
             }
@@ -88,7 +88,15 @@ pub(super) fn serve<'a, A: Actor>(
                 AfterMessage::SpendBudget => tokio::task::coop::consume_budget().await,
                 AfterMessage::StepAside => fairness.step_aside().await,
             }
+        };
+
+        if !taken.cx.common.has_continuations() {
+            return Err(reason);
         }
+
+        // A stop lets begun handlers finish, and a `cx.then` is the rest of its handler.
+        taken.leave_all();
+        Err(finish_continuations(actor, taken.cx, reason).await)
     }
 }
 

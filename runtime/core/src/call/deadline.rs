@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::{Pending, PendingCall};
+use crate::actor::tasks::continuations::take_last_poll;
 use crate::error::CallError;
 use crate::node::timers::Timers;
 
@@ -18,6 +19,10 @@ impl<R> PendingCall<R> {
             let has_failed = matches!(self.state, Pending::Failed(_));
             return if has_failed { Poll::Pending } else { Poll::Ready(CallError::NoProc) };
         };
+        if take_last_poll() {
+            self.deadline.cancel(timers);
+            return Poll::Ready(self.state.expire());
+        }
         if self.tracking.try_note(&self.state, &mut self.deadline, timers, cx.waker()) {
             return Poll::Pending;
         }

@@ -9,7 +9,7 @@ use crate::actor::Actor;
 use crate::actor::cell::AnyCell;
 use crate::actor::events::{Event, Info};
 use crate::diagnostics::trace::CapturedTrace;
-use crate::drain::SKIP_PENDING_REPLIES;
+use crate::drain::{SKIP_PENDING_REPLIES, time_before_terminate};
 use crate::links::monitor::Monitor;
 use crate::links::signal::Signal;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
@@ -21,7 +21,7 @@ use crate::supervisor::is_supervisor;
 
 /// Stopping actors.
 impl Node {
-    /// Asks a local or remote actor to stop after its current message; `terminate` runs.
+    /// Asks a local or remote actor to stop after its current message and any [`Cx::then`](crate::Cx::then); `terminate` runs.
     pub fn stop(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
         self.signal(&self.bound(pid.as_ref()), Signal::Stop { reason: reason.bounded() });
     }
@@ -56,7 +56,7 @@ impl Node {
         let pid = self.bind(pid.as_ref());
         let mut ended = self.monitor(&pid);
         self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
-        let rest = within / 10;
+        let work_time = time_before_terminate(within);
         let began = Instant::now();
         if let Some(down) = self.timeout(within / 2, &mut ended).await {
             return down.reason;
@@ -70,12 +70,12 @@ impl Node {
                 .send_notice(LaneKey::of_sender(), &Header::SkipChildren { to: pid.serial() });
         }
         if let Some(down) =
-            self.timeout((within - rest).saturating_sub(began.elapsed()), &mut ended).await
+            self.timeout(work_time.saturating_sub(began.elapsed()), &mut ended).await
         {
             return down.reason;
         }
         self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
-        self.wait_or_kill(&pid, ended, rest, within).await
+        self.wait_or_kill(&pid, ended, within - work_time, within).await
     }
 
     /// Handles [`Header::SkipChildren`].
@@ -166,8 +166,12 @@ impl Node {
             return self.exit(pid, reason);
         }
         cell.stop(reason.clone());
-        let ended = self.timeout(within, cell.core().when_exited());
+        let ended = self.timeout_from_now(within, cell.core().when_exited());
+        let finished = self.timeout(time_before_terminate(within), cell.core().when_exited());
         self.run(async move {
+            if finished.await.is_none() {
+                cell.core().note_out_of_time();
+            }
             if ended.await.is_none() {
                 cell.core().kill(reason);
             }

@@ -129,7 +129,10 @@ pub(super) async fn drain_child(
             Some(Drained::CutOff) => return cell.stop(ExitReason::Shutdown),
             Some(Drained::OutOfTime | Drained::Quiet) => {
                 cell.core().note_closing();
-                cell.drain(SKIP_PENDING_REPLIES);
+                // A late message may still begin a continuation, for which the child has time.
+                if let Some(record) = cell.into_record() {
+                    record.mailbox().drain(ExitReason::Shutdown);
+                }
             }
             None => {}
         }
@@ -149,6 +152,9 @@ pub(super) async fn drain_child(
         .is_some_and(|cell| cell.activity().is_some_and(Activity::is_terminating));
     if !is_terminating {
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
+        if let Some(cell) = node.cell_of(&pid) {
+            cell.core().note_out_of_time();
+        }
         node.stop(&pid, ExitReason::Shutdown);
     }
 }

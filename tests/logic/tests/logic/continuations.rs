@@ -1,5 +1,7 @@
 //! `cx.then` continues on an actor's state, and every planned stop waits for it.
 
+mod conflicts;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -78,6 +80,11 @@ impl Config {
     }
 
     #[cast]
+    fn quit(&self, cx: &mut Cx<Self>) {
+        cx.stop(ExitReason::Normal);
+    }
+
+    #[cast]
     fn rest(&self, cx: &mut Cx<Self>) {
         cx.passivate();
     }
@@ -145,8 +152,8 @@ async fn an_endless_future_is_cut_off_in_time_for_terminate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn any_exit_counts_the_continuations_that_were_not_cancelled() {
-    for is_killed in [false, true] {
+async fn an_immediate_exit_counts_the_continuations_that_were_not_cancelled() {
+    for cause in ["kill", "crash", "own stop"] {
         let node = Node::local().await.unwrap();
         let config = node.spawn::<Config>(Steps::default()).await.unwrap();
         for cancels in [false, false, true] {
@@ -155,13 +162,42 @@ async fn any_exit_counts_the_continuations_that_were_not_cancelled() {
         config.version().await.unwrap();
 
         let down = node.monitor(&config);
-        if is_killed {
-            node.kill(&config);
-        } else {
-            config.fail().unwrap();
+        match cause {
+            "kill" => node.kill(&config),
+            "crash" => config.fail().unwrap(),
+            _ => config.quit().unwrap(),
         }
         down.await;
         assert_eq!(count_dropped(&node), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stops_finish_continuations_and_cut_off_an_endless_one_before_the_kill() {
+    for stopped in ["actor", "supervisor", "node"] {
+        for is_endless in [false, true] {
+            let node = Node::local().await.unwrap();
+            let steps = Steps::default();
+            let child = spec::<Config>(Arc::clone(&steps)).name("config");
+            let top = Supervisor::one_for_one().child(child).start(&node).await.unwrap();
+            let config = node.get::<Config>("config").pid().await.unwrap();
+            let down = node.monitor(&config);
+            config.work(30).unwrap();
+            config.hang(!is_endless).unwrap();
+            let written = config.write(7).send();
+            config.version().await.unwrap();
+
+            match stopped {
+                "actor" => node.stop(&config, ExitReason::Shutdown),
+                "supervisor" => node.stop(&top, ExitReason::Shutdown),
+                _ => node.shutdown().await,
+            }
+            assert_eq!(written.await, Ok(7));
+            assert_eq!(config.version().await, Err(CallError::NoProc));
+            assert_eq!(down.await.reason, ExitReason::Shutdown);
+            assert_eq!(steps.load(SeqCst), 30, "{stopped}");
+            assert_eq!(count_dropped(&node), u64::from(is_endless));
+        }
     }
 }
 
@@ -183,14 +219,15 @@ async fn a_keyed_actor_finishes_its_continuations_before_it_exits() {
         let config = node.keyed::<Config>("configs").get("a").pid().await.unwrap();
         let down = node.monitor(&config);
 
-        config.work(30).unwrap();
+        // This takes longer than the `shutdown` time, as an async handler may.
+        config.work(70).unwrap();
         match cause {
             "passivate" => config.rest().unwrap(),
             "handoff" => node.stop(&top, ExitReason::Shutdown),
             _ => {}
         }
         down.await;
-        assert_eq!(steps.load(SeqCst), 30, "{cause}");
+        assert_eq!(steps.load(SeqCst), 70, "{cause}");
     }
 }
 
@@ -206,6 +243,14 @@ impl Wallet {
             if wallet.0 > 10 { Err(ExitReason::error("over the limit")) } else { Ok(()) }
         });
         if commits { Ok(()) } else { Err("declined".to_owned()) }
+    }
+
+    #[call]
+    fn add_slowly(&self, cx: &mut Cx<Self>) {
+        cx.then(sleep(secs(3)), |wallet, (), _| {
+            wallet.0 += 1;
+            Ok(())
+        });
     }
 
     #[call]
@@ -231,6 +276,10 @@ async fn the_continuation_of_a_durable_actor_is_a_transaction_that_follows_a_com
     node.kill(&first);
     node.monitor(&first).await;
     assert_eq!(wallet.balance().await.unwrap(), 4);
+
+    wallet.add_slowly().await.unwrap();
+    node.stop(&wallet.pid().await.unwrap(), ExitReason::Shutdown);
+    assert_eq!(wallet.balance().await.unwrap(), 5);
 }
 
 type Answers = Arc<parking_lot::Mutex<Vec<Result<(), RefError>>>>;
@@ -321,8 +370,8 @@ async fn a_continuation_does_not_wait_for_its_own_drained_actor() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_continuation_that_calls_back_through_a_relay_runs_after_the_timeout_or_is_counted() {
-    for (time, dropped) in [(secs(10), 0), (secs(2), 1)] {
+async fn a_continuation_that_calls_back_through_a_relay_gets_an_error_in_time() {
+    for time in [secs(10), secs(2)] {
         let node = Node::local().await.unwrap();
         let answers = Answers::default();
         let relay = node.spawn::<Asker>(Answers::default()).await.unwrap();
@@ -330,7 +379,7 @@ async fn a_continuation_that_calls_back_through_a_relay_runs_after_the_timeout_o
         asker.ask_through(relay, node.get("asker")).await.unwrap();
 
         node.drain(&asker, time).await;
-        assert_eq!(count_dropped(&node), dropped);
-        assert_eq!(answers.lock().len() as u64, 1 - dropped);
+        assert_eq!(count_dropped(&node), 0);
+        assert_eq!(answers.lock().len(), 1);
     }
 }

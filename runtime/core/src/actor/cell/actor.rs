@@ -325,6 +325,7 @@ impl dyn ActorRecord {
         let core = self.core();
         let mailbox = self.mailbox();
         if reason == SKIP_PENDING_REPLIES {
+            core.note_out_of_time();
             return mailbox.drain(ExitReason::Shutdown);
         }
 

@@ -1,12 +1,16 @@
 //! Work that continues on the actor's state: a task whose result is a closure, which the message loop runs.
 
+pub(super) mod finishing;
+
 use std::any::Any;
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 
 use super::Cx;
 use crate::actor::cell::AnyCell;
 use crate::actor::events::Info;
+use crate::actor::tasks::continuations::{Ready, ReadyMarker};
 use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace::CapturedTrace;
@@ -21,7 +25,7 @@ tokio::task_local! {
     static OWNER: Arc<dyn AnyCell>;
 }
 
-/// The result of the task that [`Cx::then`] starts. Its types are erased, so actors that have none get no code for it.
+/// A closure of [`Cx::then`], with the output of its future. Its types are erased, so actors that have none get no code for it.
 pub(crate) struct Continuation {
     resume: Box<Resume>,
     owner: Arc<dyn AnyCell>,
@@ -41,15 +45,17 @@ impl<A: Actor> Cx<A> {
     /// The actor handles other messages meanwhile, so its state may have changed. Closures run between messages, in the order
     /// in which their futures finish. An error from `resume`, or a panic in either part, makes the actor exit.
     ///
-    /// A drain, a handoff and a passivation wait for work that has begun, within their time limits, so use [`Cx::task`] for work
-    /// that may never end. Any other exit drops the future and the closure, and so does the loss of the actor's key in a
-    /// conflict. The node's reports count each as a loss of the kind `ContinuationDropped`, unless [`Cx::cancel_task`] drops it.
+    /// Both parts count as the rest of their handler, so a stop, a drain, a handoff, a passivation and the loss of a key or a name
+    /// all let them finish before `terminate`. Use [`Cx::task`] for work that may never end. A stopping actor may refuse messages,
+    /// so the future must not depend on one.
     ///
-    /// A drained actor takes no calls meanwhile. A keyed actor or a singleton that moves takes them until a handler calls `then`
-    /// again, and the future's calls through a [`Ref`](crate::Ref) fail in time for `resume` to handle the error.
+    /// The wait ends after nine tenths of the drain's time or of the actor's `shutdown` time, if it has one. A call that the future
+    /// awaits then fails with `Timeout`, and a future that is still pending is dropped with its closure. A crash, a kill and
+    /// [`Cx::stop`] drop them at once. The node's reports count each as a loss of the kind `ContinuationDropped`.
     ///
     /// In a durable actor, the future starts after the handler's commit. `resume` is a transaction of its own, which its error
-    /// rolls back without an exit. Neither part is stored, so use a job for work that must survive a crash.
+    /// rolls back without an exit. Neither part is stored, so use a job for work that must survive a crash. If another
+    /// instance has taken over the state, the commit fails, and is reported as a [dead letter](crate::Node::dead_letters).
     #[doc(alias("into_actor", "pipeToSelf", "continuation"))]
     pub fn then<T: Send + 'static>(
         &mut self,
@@ -65,27 +71,54 @@ impl<A: Actor> Cx<A> {
         }
 
         let owner: Arc<dyn AnyCell> = self.cell();
-        let task = self.task(async move {
+        let common = &self.common;
+        let tasks = &common.started().tasks;
+        let shared = Arc::clone(tasks.continuations());
+        let task = TaskRef::new(&common.node);
+
+        tasks.start_as(task, &common.node, Arc::clone(&owner), async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
-            let output = caught(OWNER.scope(Arc::clone(&owner), async { work.await })).await;
-            let resume = Box::new(move |actor: &mut dyn Any, cx: &mut dyn Any| {
-                let (Some(actor), Some(cx)) = (actor.downcast_mut(), cx.downcast_mut()) else {
-                    unreachable!("a task reports to the actor that has started it")
+            let output = {
+                let work = pin!(caught(OWNER.scope(Arc::clone(&owner), async { work.await })));
+                shared.until_expired(work).await
+            };
+
+            if let Some(output) = output {
+                let continuation = Continuation {
+                    resume: erase(resume, output),
+                    owner,
+                    trace: CapturedTrace::current(),
+                    _pending: pending,
+                    _busy: busy,
                 };
-                let output = output?;
-                A::__starlings_turn(actor, cx, |actor, cx| resume(actor, output, cx))
-            });
-            Continuation {
-                resume,
-                owner,
-                trace: CapturedTrace::current(),
-                _pending: pending,
-                _busy: busy,
+                shared.push(Ready { task, continuation });
+            } else {
+                drop(pending);
             }
+            shared.progressed.notify_one();
+            ReadyMarker
         });
-        self.common.started().tasks.mark_continuation(task);
+        tasks.mark_continuation(task);
         task
     }
+}
+
+fn erase<A: Actor, T: Send + 'static>(
+    resume: impl FnOnce(&mut A, T, &mut Cx<A>) -> Result<()> + Send + 'static,
+    output: Result<T>,
+) -> Box<Resume> {
+    Box::new(move |actor, cx| {
+        let (Some(actor), Some(cx)) = (actor.downcast_mut(), cx.downcast_mut::<Cx<A>>()) else {
+            unreachable!("a task reports to the actor that has started it")
+        };
+        let output = output?;
+
+        // As with a cast, a change that cannot be stored is reported as a dead letter.
+        if let Some(gate) = cx.any_gate() {
+            gate.note_message(Some("cx.then"));
+        }
+        A::__starlings_turn(actor, cx, |actor, cx| resume(actor, output, cx))
+    })
 }
 
 impl Continuation {
@@ -108,9 +141,12 @@ impl Continuation {
         let Ok(done) = info.downcast::<TaskDone<Self>>() else {
             unreachable!("the caller has checked the type")
         };
-        let continuation = done.result?;
-        let _entered = continuation.trace.enter();
-        OWNER.sync_scope(continuation.owner, || (continuation.resume)(actor, cx))
+        done.result?.resume(actor, cx)
+    }
+
+    fn resume(self, actor: &mut dyn Any, cx: &mut dyn Any) -> Result<()> {
+        let _entered = self.trace.enter();
+        OWNER.sync_scope(self.owner, || (self.resume)(actor, cx))
     }
 }
 

@@ -42,6 +42,15 @@ impl Core {
         self.lifecycle.lock().drained
     }
 
+    pub(crate) fn is_out_of_time(&self) -> bool {
+        self.lifecycle.lock().extras.is_out_of_time
+    }
+
+    /// Ends a stopping actor's wait for its continuations.
+    pub(crate) fn note_out_of_time(&self) {
+        self.lifecycle.lock().extras.is_out_of_time = true;
+    }
+
     pub(crate) fn note_drained(&self, outcome: Drained) {
         self.lifecycle.lock().drained = Some(outcome);
     }

@@ -119,6 +119,13 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
         }
     }
 
+    /// Leaves the messages before this is dropped.
+    #[cold]
+    pub(super) fn leave_all(&mut self) {
+        self.dispose(|leftovers| leftovers.leave());
+        self.postponed = Outlined::NONE;
+    }
+
     /// Whether the actor must stop, must wake senders that wait for room, has a gate, or is exiting.
     #[inline]
     fn needs_checks(&mut self, cell: &ActorCell<A>) -> bool {

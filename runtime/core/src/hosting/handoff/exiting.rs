@@ -130,6 +130,12 @@ impl Handoff {
         Some(stop.terminate_time.saturating_sub(stop.asked_at.elapsed()))
     }
 
+    /// How much time a keyed instance has left to exit: the rest of its time for messages, and then its `shutdown` time.
+    pub(crate) fn hosted_stop_time(&self) -> Option<Duration> {
+        let shutdown_time = self.host.get()?.shutdown_time;
+        Some(self.work_time_left().unwrap_or_default().saturating_add(shutdown_time))
+    }
+
     pub(crate) fn note_flushing(&self) {
         if let Some(exit) = self.state.lock().exit() {
             exit.is_flushing = true;

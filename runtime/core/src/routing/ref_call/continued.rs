@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use crate::actor::cell::AnyCell;
 use crate::actor::context::Continuation;
 use crate::actor::lifecycle::Core;
+use crate::actor::tasks::continuations::take_last_poll;
 use crate::error::CallError;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -49,6 +50,9 @@ impl<T, F: Future<Output = Result<T, RefError>>> Future for WithinStop<F> {
 
 fn is_out_of_time(limit: &mut Option<BoxFuture<'static, ()>>, task: &mut Context<'_>) -> bool {
     let Some(actor) = Continuation::waiting_actor() else { return false };
+    if take_last_poll() {
+        return true;
+    }
     limit.get_or_insert_with(|| Box::pin(until_out_of_time(actor))).as_mut().poll(task).is_ready()
 }
 
@@ -67,7 +71,12 @@ async fn until_out_of_time(actor: Arc<dyn AnyCell>) {
 
 /// How long a call may take if this actor is stopping for a successor. A fifth of its time stays for the rest of the work.
 pub(super) fn wait_max(actor: &Core) -> Option<Duration> {
-    let mut left = actor.handoff()?.work_time_left()?;
+    let handoff = actor.handoff()?;
+    let mut left = handoff.work_time_left()?;
+    // A keyed actor finishes its continuations even after its time for messages.
+    if let Some(stop_time) = handoff.hosted_stop_time() {
+        left = stop_time / 2;
+    }
     if let Some(node) = actor.pid().home().owner().filter(Node::is_draining) {
         left = left.max(node.drain_time_left());
     }

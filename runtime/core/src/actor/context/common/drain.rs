@@ -168,7 +168,7 @@ impl Common {
         }
     }
 
-    pub(super) fn has_continuations(&self) -> bool {
+    pub(crate) fn has_continuations(&self) -> bool {
         self.owed().is_some_and(|owed| owed.continuations.has_any())
     }
 

@@ -1,0 +1,113 @@
+//! Runs the continuations of an actor whose message loop has stopped, before its `terminate`.
+//!
+//! A continuation is the rest of its handler, and a stop lets a handler finish. The actor takes no messages or events
+//! meanwhile. Like a running handler, a closure does not ask the input gate: if the saved state has another owner, the store
+//! refuses its writes.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::actor::Actor;
+use crate::actor::cell::ActorRecord;
+use crate::actor::context::{Common, Cx};
+use crate::drain::time_before_terminate;
+use crate::hosting::backlog::Part;
+use crate::hosting::handoff::Handoff;
+use crate::node::shutdown::SHUTDOWN_GRACE;
+use crate::node::timers::saturating_add;
+use crate::proto::retry::RECHECK_INTERVAL;
+use crate::proto::supervision::Shutdown;
+use crate::reason::ExitReason;
+use crate::remote::carrier::BoxFuture;
+
+/// The context of an actor of any type.
+pub(crate) trait AnyCx: Any + Send {
+    fn parts(&self) -> (&dyn ActorRecord, &Common);
+}
+
+impl<A: Actor> AnyCx for Cx<A> {
+    fn parts(&self) -> (&dyn ActorRecord, &Common) {
+        self.parts()
+    }
+}
+
+/// Runs the closures as their futures finish, and returns the exit reason: the error of a closure, or else `reason`.
+#[cold]
+pub(crate) fn finish_continuations<'a>(
+    actor: &'a mut (dyn Any + Send),
+    cx: &'a mut dyn AnyCx,
+    reason: ExitReason,
+) -> BoxFuture<'a, ExitReason> {
+    let (cell, common) = cx.parts();
+    let node = common.node.clone();
+    let shared = Arc::clone(common.started().tasks.continuations());
+    let mut end = deadline(cell, common);
+    close_mailbox(cell);
+
+    Box::pin(async move {
+        // The failure of a store is a crash.
+        if reason.kind() == ExitReason::NO_STORE {
+            return reason;
+        }
+
+        loop {
+            let (cell, common) = cx.parts();
+            if !common.has_continuations() || shared.are_abandoned.load(Ordering::Relaxed) {
+                return reason;
+            }
+
+            // A shutdown of the node may begin meanwhile.
+            end = end.min(deadline(cell, common));
+            let time_left = end.saturating_duration_since(Instant::now());
+            let is_out_of_time = time_left.is_zero() || cell.core().is_out_of_time();
+            let mut pause = RECHECK_INTERVAL;
+            if is_out_of_time {
+                shared.expire();
+            } else {
+                pause = pause.min(time_left);
+            }
+
+            let Some(continuation) = common.started().tasks.take_continuation() else {
+                // A task reports nothing if it was cancelled, or if its handler's commit fails or stalls.
+                let progress = node.timeout(pause, shared.progressed.notified()).await;
+                if is_out_of_time && progress.is_none() {
+                    return reason;
+                }
+                continue;
+            };
+            if let Err(error) = continuation.resume(actor, cx) {
+                return error;
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+    })
+}
+
+/// Gives up the queued messages at once, so that their callers can turn to another instance.
+fn close_mailbox(cell: &dyn ActorRecord) {
+    cell.core().note_closing();
+    cell.close_with(&mut |items| {
+        // The calls that went back to their `Ref` must not be reported as lost.
+        for _ in 0..cell.leave(Part::Queued, items) {
+            cell.mailbox().note_handled();
+        }
+    });
+}
+
+/// When an actor that stops now must begin its `terminate`, to return before it would be killed.
+fn deadline(cell: &dyn ActorRecord, common: &Common) -> Instant {
+    let node = &common.node;
+    let own_time = match cell.core().shutdown() {
+        Some(Shutdown::After(time)) => time,
+        None if node.is_closing() => SHUTDOWN_GRACE,
+        Some(Shutdown::Infinity | Shutdown::Brutal) | None => Duration::MAX,
+    };
+    let own_time = common.handoff().and_then(Handoff::hosted_stop_time).unwrap_or(own_time);
+
+    let node_time = node.work_time_left().max(node.grace_period(own_time));
+    saturating_add(Instant::now(), time_before_terminate(own_time).min(node_time))
+}
