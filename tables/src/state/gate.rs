@@ -120,6 +120,11 @@ impl Gate for Instance {
         state.cast = cast;
     }
 
+    /// As with a cast, a change that cannot be stored is reported as a dead letter.
+    fn note_continuation(&self) {
+        self.state.lock().cast = Some("cx.then");
+    }
+
     fn holds_replies(&self) -> bool {
         self.state.lock().output.holds_replies()
     }

@@ -28,6 +28,9 @@ pub trait Gate: Any + Send + Sync {
     /// Called when the handler of a call or a cast begins, with the name of the method if it is a cast.
     fn note_message(&self, cast: Option<&'static str>);
 
+    /// Called when a closure of `Cx::then` begins.
+    fn note_continuation(&self) {}
+
     /// Whether a reply that is sent now has to go through [`Gate::hold`].
     fn holds_replies(&self) -> bool {
         false

@@ -79,7 +79,7 @@ impl<A: Actor> Cx<A> {
         tasks.start_as(task, &common.node, Arc::clone(&owner), async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
             let output = {
-                let work = pin!(caught(OWNER.scope(Arc::clone(&owner), async { work.await })));
+                let work = pin!(run_for(Arc::clone(&owner), work));
                 shared.until_expired(work).await
             };
 
@@ -103,6 +103,14 @@ impl<A: Actor> Cx<A> {
     }
 }
 
+/// Runs the future of one of `owner`'s continuations, and catches its panic.
+fn run_for<T>(
+    owner: Arc<dyn AnyCell>,
+    work: impl IntoFuture<Output = T, IntoFuture: Send> + Send,
+) -> impl Future<Output = Result<T>> + Send {
+    caught(OWNER.scope(owner, async { work.await }))
+}
+
 fn erase<A: Actor, T: Send + 'static>(
     resume: impl FnOnce(&mut A, T, &mut Cx<A>) -> Result<()> + Send + 'static,
     output: Result<T>,
@@ -113,9 +121,8 @@ fn erase<A: Actor, T: Send + 'static>(
         };
         let output = output?;
 
-        // As with a cast, a change that cannot be stored is reported as a dead letter.
         if let Some(gate) = cx.any_gate() {
-            gate.note_message(Some("cx.then"));
+            gate.note_continuation();
         }
         A::__starlings_turn(actor, cx, |actor, cx| resume(actor, output, cx))
     })

@@ -65,10 +65,10 @@ impl Continuations {
     }
 
     /// Runs a future, and returns `None` if it is still pending after its last poll. The future must not panic.
-    pub(crate) async fn until_expired<F: Future>(
+    pub(crate) async fn until_expired<T>(
         &self,
-        mut work: Pin<&mut F>,
-    ) -> Option<F::Output> {
+        mut work: Pin<&mut (dyn Future<Output = T> + Send)>,
+    ) -> Option<T> {
         let mut expired = pin!(self.expired.notified());
         if self.is_expired.load(Ordering::SeqCst) {
             return None;

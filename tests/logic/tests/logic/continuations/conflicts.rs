@@ -8,7 +8,7 @@ use starlings::actors::DeadLetterReason;
 use starlings::prelude::*;
 use starlings_fixtures::world::{cluster, cut_off, heal, plain, simulate};
 use starlings_fixtures::{Fallible, secs, supervise};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Config, Steps, Wallet, count_dropped};
 
@@ -61,13 +61,24 @@ fn the_commit_of_a_replaced_instance_is_refused_and_reported() {
         let database = world.database();
         let startup =
             async move |builder: NodeBuilder| plain(builder.store(database.clone())).await;
-        let nodes = world.start(["a", "b"], startup).await.unwrap();
+        let [a, b] = world.start(["a", "b"], startup).await.unwrap();
+        let mut letters = a.dead_letters();
         sleep(secs(1)).await;
-        cut_off(&world, &nodes[1]).await;
-        for node in &nodes {
-            supervise(node, spec::<Wallet>(()).cluster_name("wallet")).await;
-        }
-        let _ = DeadLetterReason::NoOwner;
+        cut_off(&world, &b).await;
+
+        let start_wallet =
+            async |node: &Node| node.spawn::<Wallet>(()).cluster_name("wallet").await.unwrap();
+        let replaced = start_wallet(&a).await;
+        replaced.add_slowly().await.unwrap();
+        let owner = start_wallet(&b).await;
+        owner.add(4, true).await.unwrap().unwrap();
+        replaced.add(2, true).await.unwrap_err();
+
+        let letter = timeout(secs(5), letters.recv()).await.unwrap().unwrap();
+        assert!(matches!(letter.reason, DeadLetterReason::NotStored(_)), "{letter:?}");
+        a.monitor(&replaced).await;
+        b.drain(&owner, secs(5)).await;
+        assert_eq!(start_wallet(&b).await.balance().await, Ok(4));
     });
 }
 
