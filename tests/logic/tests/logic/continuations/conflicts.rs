@@ -10,7 +10,7 @@ use starlings_fixtures::world::{cluster, cut_off, heal, plain, simulate};
 use starlings_fixtures::{Fallible, secs, supervise};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Config, Steps, Wallet, count_dropped};
+use super::{Config, Steps, Wallet, WalletMethods as _, count_dropped};
 
 async fn host_configs(node: &Node, steps: &Steps) {
     let steps = Arc::clone(steps);
