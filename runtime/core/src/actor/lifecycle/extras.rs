@@ -21,6 +21,8 @@ pub(super) struct Extras {
     pub(super) slot: Option<LentSlot>,
     /// The tasks, one-shot timers and deferred replies of a member of a unit.
     pub(super) work: BusyCount,
+    /// Whether a stop has only the time for `terminate` left.
+    pub(super) is_out_of_time: bool,
 }
 
 impl Unset for Extras {
@@ -31,6 +33,7 @@ impl Unset for Extras {
         handoff: None,
         slot: None,
         work: BusyCount::ZERO,
+        is_out_of_time: false,
     };
 }
 
