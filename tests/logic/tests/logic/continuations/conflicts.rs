@@ -72,10 +72,13 @@ fn the_commit_of_a_replaced_instance_is_refused_and_reported() {
         replaced.add_slowly().await.unwrap();
         let owner = start_wallet(&b).await;
         owner.add(4, true).await.unwrap().unwrap();
-        replaced.add(2, true).await.unwrap_err();
 
-        let letter = timeout(secs(5), letters.recv()).await.unwrap().unwrap();
-        assert!(matches!(letter.reason, DeadLetterReason::NotStored(_)), "{letter:?}");
+        // The commit of this continuation fails, so the instance stops while the slow one is under way.
+        replaced.add(2, true).await.unwrap().unwrap();
+        for _ in 0..2 {
+            let letter = timeout(secs(5), letters.recv()).await.unwrap().unwrap();
+            assert!(matches!(letter.reason, DeadLetterReason::NotStored(_)), "{letter:?}");
+        }
         a.monitor(&replaced).await;
         b.drain(&owner, secs(5)).await;
         assert_eq!(start_wallet(&b).await.balance().await, Ok(4));
