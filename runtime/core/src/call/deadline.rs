@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::{Pending, PendingCall};
-use crate::actor::tasks::continuations::take_last_poll;
+use crate::actor::tasks::continuations::must_time_out;
 use crate::error::CallError;
 use crate::node::timers::Timers;
 
@@ -19,7 +19,7 @@ impl<R> PendingCall<R> {
             let has_failed = matches!(self.state, Pending::Failed(_));
             return if has_failed { Poll::Pending } else { Poll::Ready(CallError::NoProc) };
         };
-        if take_last_poll() {
+        if must_time_out(self.deadline.key().is_some()) {
             self.deadline.cancel(timers);
             return Poll::Ready(self.state.expire());
         }

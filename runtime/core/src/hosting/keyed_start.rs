@@ -85,6 +85,9 @@ impl Node {
         if let Some(cell) = self.cell_of(pid)
             && let Some(handoff) = cell.core().handoff()
         {
+            if let Some(time) = handoff.hosted_stop_time() {
+                cell.core().limit_stop(time);
+            }
             cell.stop(handoff.drain_reason().unwrap_or(ExitReason::Shutdown));
             cell.drain(ExitReason::Shutdown);
             handoff.end_settling(self);

@@ -37,6 +37,9 @@ impl Node {
         within: Duration,
     ) -> ExitReason {
         let ended = self.monitor(pid);
+        if let Some(cell) = self.cell_of(&self.bound(pid.as_ref())) {
+            cell.core().limit_stop(within);
+        }
         self.stop(pid, reason);
         self.wait_or_kill(pid.as_ref(), ended, within, within).await
     }
@@ -165,13 +168,10 @@ impl Node {
         if cell.core().with_bonds(|bonds| bonds.traps_exits()) == Ok(true) {
             return self.exit(pid, reason);
         }
+        cell.core().limit_stop(within);
         cell.stop(reason.clone());
-        let ended = self.timeout_from_now(within, cell.core().when_exited());
-        let finished = self.timeout(time_before_terminate(within), cell.core().when_exited());
+        let ended = self.timeout(within, cell.core().when_exited());
         self.run(async move {
-            if finished.await.is_none() {
-                cell.core().note_out_of_time();
-            }
             if ended.await.is_none() {
                 cell.core().kill(reason);
             }

@@ -245,6 +245,9 @@ impl Node {
         let (supervisors, mut others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
         let supervisors_exited = all_exited(&supervisors);
+        for cell in &others {
+            cell.core().limit_stop(time_to_stop(cell.core()));
+        }
         for cell in supervisors.iter().chain(&others) {
             cell.stop(ExitReason::Shutdown);
         }

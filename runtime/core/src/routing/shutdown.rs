@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::address::Routing;
 use super::locator::CAST_WAIT_MAX;
 use super::returns::Receipt;
 use super::router::Router;
 use crate::node::Node;
+use crate::node::timers::saturating_add;
 use crate::pid::AnyPid;
 use crate::proto::retry::RECHECK_INTERVAL;
 use crate::remote::carrier::LaneKey;
@@ -109,10 +110,11 @@ impl Node {
             return false;
         }
 
+        let end = saturating_add(Instant::now(), time_left);
         for router in routing.casting_routers() {
             if router.queued() > 0
                 && let Some(group) = router.context.locator.group(&router.key)
-                && timeout(time_left, group.is_reserved_by_peer(self)).await == Ok(true)
+                && timeout_at(end, group.is_reserved_by_peer(self)).await == Ok(true)
             {
                 // The peer is asked again, because it does not report that its supervisor has given up.
                 self.state_waiters().within(RECHECK_INTERVAL, || router.queued() == 0).await;

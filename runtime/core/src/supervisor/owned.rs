@@ -153,7 +153,7 @@ pub(super) async fn drain_child(
     if !is_terminating {
         tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
         if let Some(cell) = node.cell_of(&pid) {
-            cell.core().note_out_of_time();
+            cell.core().limit_stop(Duration::ZERO);
         }
         node.stop(&pid, ExitReason::Shutdown);
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings_fixtures::{ms, secs};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 type Steps = Arc<AtomicU32>;
 
@@ -77,6 +77,27 @@ impl Config {
         if cancels {
             cx.cancel_task(task);
         }
+    }
+
+    #[call]
+    async fn pause(&self, seconds: u64) {
+        sleep(secs(seconds)).await;
+    }
+
+    #[call]
+    fn ask_all(&self, other: Pid<Self>, cx: &mut Cx<Self>) {
+        let named = cx.node().get::<Self>("slow");
+        let absent = cx.node().get::<Self>("absent");
+        let asking = async move { tokio::join!(other.pause(9), named.pause(9), absent.pause(9)) };
+        cx.then(asking, |config, _, _| {
+            config.steps.fetch_add(1, SeqCst);
+            Ok(())
+        });
+    }
+
+    #[call]
+    fn keep_asking(&self, other: Pid<Self>, cx: &mut Cx<Self>) {
+        cx.then(async move { while other.pause(9).await.is_err() {} }, |_, (), _| Ok(()));
     }
 
     #[cast]
@@ -199,6 +220,57 @@ async fn stops_finish_continuations_and_cut_off_an_endless_one_before_the_kill()
             assert_eq!(count_dropped(&node), u64::from(is_endless));
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_without_a_limit_cuts_off_endless_continuations() {
+    let node = Node::local().await.unwrap();
+    let config = node.spawn::<Config>(Steps::default()).await.unwrap();
+    config.hang(false).unwrap();
+    config.work(u32::MAX).unwrap();
+    config.version().await.unwrap();
+
+    node.stop(&config, ExitReason::Shutdown);
+    timeout(secs(5), node.monitor(&config)).await.unwrap();
+    assert_eq!(count_dropped(&node), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_handler_counts_towards_the_time_of_a_stop() {
+    for stopped in ["supervisor", "actor", "node"] {
+        let node = Node::local().await.unwrap();
+        let top = Supervisor::dynamic().start(&node).await.unwrap();
+        let config: Pid<Config> = if stopped == "supervisor" {
+            node.pid(&top.start_child(spec::<Config>(Steps::default())).await.unwrap())
+        } else {
+            node.spawn::<Config>(Steps::default()).await.unwrap()
+        };
+        let down = node.monitor(&config);
+        config.hang(false).unwrap();
+        let _paused = config.pause(1).send();
+        sleep(ms(10)).await;
+
+        if stopped == "actor" {
+            node.stop_within(&config, ExitReason::Shutdown, secs(2)).await;
+        } else {
+            node.shutdown().await;
+        }
+        assert_eq!(down.await.reason, ExitReason::Shutdown, "{stopped}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_calls_time_out_at_the_limit_and_a_retrying_loop_is_dropped() {
+    let node = Node::local().await.unwrap();
+    let steps = Steps::default();
+    let slow = node.spawn::<Config>(Steps::default()).name("slow").await.unwrap();
+    let config = node.spawn::<Config>(Arc::clone(&steps)).await.unwrap();
+    config.ask_all(slow.clone()).await.unwrap();
+    config.keep_asking(slow).await.unwrap();
+
+    assert_eq!(node.drain(&config, secs(1)).await, ExitReason::Shutdown);
+    assert_eq!(steps.load(SeqCst), 1);
+    assert_eq!(count_dropped(&node), 1);
 }
 
 fn count_dropped(node: &Node) -> u64 {

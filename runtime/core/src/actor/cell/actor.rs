@@ -347,7 +347,7 @@ impl dyn ActorRecord {
         let core = self.core();
         let mailbox = self.mailbox();
         if reason == SKIP_PENDING_REPLIES {
-            core.note_out_of_time();
+            core.limit_stop(Duration::ZERO);
             return mailbox.drain(ExitReason::Shutdown);
         }
 

@@ -49,11 +49,11 @@ impl<A: Actor> Cx<A> {
     ///
     /// Both parts count as the rest of their handler, so a stop, a drain, a handoff, a passivation and the loss of a key or a name
     /// all let them finish before `terminate`. Use [`Cx::task`] for work that may never end. A stopping actor may refuse messages,
-    /// so the future must not depend on one.
+    /// so the future must not call its own actor.
     ///
-    /// The wait ends after nine tenths of the drain's time or of the actor's `shutdown` time, if it has one. A call that the future
-    /// awaits then fails with `Timeout`, and a future that is still pending is dropped with its closure. A crash, a kill and
-    /// [`Cx::stop`] drop them at once. The node's reports count each as a loss of the kind `ContinuationDropped`.
+    /// The wait ends after nine tenths of the stop's time limit, which defaults to the actor's `shutdown` time, or 5 s. The calls
+    /// that the future is awaiting fail with `Timeout`. If it is still pending, both parts are dropped. A crash, a kill and
+    /// [`Cx::stop`] drop them at once. The node's reports count each drop as a loss of the kind `ContinuationDropped`.
     ///
     /// In a durable actor, the future starts after the handler's commit. `resume` is a transaction of its own, which its error
     /// rolls back without an exit. Neither part is stored, so use a job for work that must survive a crash. If another

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use super::{Core, ExitWaiter};
 use crate::actor::tasks::TasksStopped;
 use crate::hosting::handoff::{BusyCount, Handoff};
@@ -21,8 +23,8 @@ pub(super) struct Extras {
     pub(super) slot: Option<LentSlot>,
     /// The tasks, one-shot timers and deferred replies of a member of a unit.
     pub(super) work: BusyCount,
-    /// Whether a stop has only the time for `terminate` left.
-    pub(super) is_out_of_time: bool,
+    /// When a stop with a time limit ceases to wait for continuations.
+    pub(super) finish_by: Option<Instant>,
 }
 
 impl Unset for Extras {
@@ -33,7 +35,7 @@ impl Unset for Extras {
         handoff: None,
         slot: None,
         work: BusyCount::ZERO,
-        is_out_of_time: false,
+        finish_by: None,
     };
 }
 

@@ -1,10 +1,15 @@
 //! What the host of an actor needs to know: its handoff, whether it is busy, and how its drain has ended.
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Core;
+use crate::drain::time_before_terminate;
 use crate::drain::unit::Drained;
 use crate::hosting::handoff::{Busy, Handoff};
+use crate::node::timers::saturating_add;
 
 impl Core {
     pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
@@ -49,13 +54,17 @@ impl Core {
         self.lifecycle.lock().drained
     }
 
-    pub(crate) fn is_out_of_time(&self) -> bool {
-        self.lifecycle.lock().extras.is_out_of_time
+    pub(crate) fn finish_by(&self) -> Option<Instant> {
+        self.lifecycle.lock().extras.finish_by
     }
 
-    /// Ends a stopping actor's wait for its continuations.
-    pub(crate) fn note_out_of_time(&self) {
-        self.lifecycle.lock().extras.is_out_of_time = true;
+    /// Records how much time the actor has to stop, so that its continuations leave some for `terminate`. The earliest limit holds.
+    pub(crate) fn limit_stop(&self, within: Duration) {
+        let end = saturating_add(Instant::now(), time_before_terminate(within));
+        let mut lifecycle = self.lifecycle.lock();
+        if lifecycle.extras.finish_by.is_none_or(|known| end < known) {
+            lifecycle.extras.finish_by = Some(end);
+        }
     }
 
     pub(crate) fn note_drained(&self, outcome: Drained) {

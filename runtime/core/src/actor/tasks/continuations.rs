@@ -101,8 +101,12 @@ impl Drop for Continuations {
 
 /// Whether a pending call must time out, so that a closure gets its error instead of being dropped.
 ///
-/// This is true for one call only, because a loop that retries would otherwise never yield.
+/// Only a call that `was_pending` before this poll does, because a loop that retries would otherwise never yield.
 #[inline]
-pub(crate) fn take_last_poll() -> bool {
-    IS_LAST_POLL.replace(false)
+pub(crate) fn must_time_out(was_pending: bool) -> bool {
+    if !was_pending {
+        // The new call may be polled twice.
+        IS_LAST_POLL.set(false);
+    }
+    IS_LAST_POLL.get()
 }

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::actor::cell::AnyCell;
 use crate::actor::context::Continuation;
 use crate::actor::lifecycle::Core;
-use crate::actor::tasks::continuations::take_last_poll;
+use crate::actor::tasks::continuations::must_time_out;
 use crate::error::CallError;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -50,7 +50,7 @@ impl<T, F: Future<Output = Result<T, RefError>>> Future for WithinStop<F> {
 
 fn is_out_of_time(limit: &mut Option<BoxFuture<'static, ()>>, task: &mut Context<'_>) -> bool {
     let Some(actor) = Continuation::waiting_actor() else { return false };
-    if take_last_poll() {
+    if must_time_out(limit.is_some()) {
         return true;
     }
     limit.get_or_insert_with(|| Box::pin(until_out_of_time(actor))).as_mut().poll(task).is_ready()

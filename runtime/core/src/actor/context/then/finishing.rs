@@ -60,10 +60,10 @@ pub(crate) fn finish_continuations<'a>(
                 return reason;
             }
 
-            // A shutdown of the node may begin meanwhile.
+            // Another stop, or the node's shutdown, may set an earlier deadline meanwhile.
             end = end.min(deadline(cell, common));
             let time_left = end.saturating_duration_since(Instant::now());
-            let is_out_of_time = time_left.is_zero() || cell.core().is_out_of_time();
+            let is_out_of_time = time_left.is_zero();
             let mut pause = RECHECK_INTERVAL;
             if is_out_of_time {
                 shared.expire();
@@ -100,14 +100,26 @@ fn close_mailbox(cell: &dyn ActorRecord) {
 
 /// When an actor that stops now must begin its `terminate`, to return before it would be killed.
 fn deadline(cell: &dyn ActorRecord, common: &Common) -> Instant {
-    let node = &common.node;
-    let own_time = match cell.core().shutdown() {
-        Some(Shutdown::After(time)) => time,
-        None if node.is_closing() => SHUTDOWN_GRACE,
-        Some(Shutdown::Infinity | Shutdown::Brutal) | None => Duration::MAX,
+    let now = Instant::now();
+    let own_time = match cell.core().finish_by() {
+        Some(end) => end.saturating_duration_since(now),
+        None => time_before_terminate(default_stop_time(cell, common)),
     };
-    let own_time = common.handoff().and_then(Handoff::hosted_stop_time).unwrap_or(own_time);
 
+    let node = &common.node;
     let node_time = node.work_time_left().max(node.grace_period(own_time));
-    saturating_add(Instant::now(), time_before_terminate(own_time).min(node_time))
+    saturating_add(now, own_time.min(node_time))
+}
+
+/// The time for a stop that has no limit of its own, or that another node has asked for.
+fn default_stop_time(cell: &dyn ActorRecord, common: &Common) -> Duration {
+    if let Some(time) = common.handoff().and_then(Handoff::hosted_stop_time) {
+        return time;
+    }
+
+    match cell.core().shutdown() {
+        Some(Shutdown::After(time)) => time,
+        Some(Shutdown::Infinity) => Duration::MAX,
+        Some(Shutdown::Brutal) | None => SHUTDOWN_GRACE,
+    }
 }
