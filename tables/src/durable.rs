@@ -270,7 +270,7 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
     }
 
     fn clear_state(&self) {
-        let instance = turn::in_handler(self);
+        let instance = turn::instance_for_staging(self);
         instance.state.lock().book().staged.clears_state = true;
 
         if A::IS_STRICT {

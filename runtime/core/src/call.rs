@@ -35,7 +35,7 @@ use tracking::{CalledMethod, Recorded, Tracking};
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::codec;
-use crate::error::{CallError, CastError};
+use crate::error::CallError;
 use crate::hosting::effects::{holds_effects, refuse_message};
 use crate::message::erased::Typed;
 use crate::node::timers::Deadline;
@@ -59,13 +59,14 @@ pub struct Call<A: Actor, R> {
     pid: Pid<A>,
     /// Receives the answer of a local callee. `None` if the callee is remote.
     answer: Option<oneshot::Receiver<Answer<R>>>,
-    /// Tells a local handler the call's deadline. `None` unless that handler may take the `Reply`, through which it asks.
+    /// Shares the deadline with the call's `Reply`. `None` unless a local handler may take that `Reply` as an argument.
     caller: Option<Arc<LocalCaller>>,
     /// Decodes the answer of a remote callee.
     decode: DecodeReply<R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
-    /// What the node's diagnostics record about this call: its wait, its duration and its failure, or only some of those.
+    /// Says whether the caller retries after `NoProc`, which decides both what the diagnostics count as a failure, and how a
+    /// handler's own errors are returned. See `retried_after_no_proc`.
     recorded: Recorded,
 }
 
@@ -122,7 +123,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         let mut pending = self.send_until(deadline, SentBy::Send);
 
         // A callee skips a call whose caller has gone, but a sent call must be handled even if nobody awaits it. If `pending`
-        // is dropped before its first poll, `detach` prevents the skip by moving the wait into a task.
+        // is dropped before its first poll, `detach` prevents the skip by moving the wait into a task. It is a function
+        // pointer, because a task needs `R: Send + 'static`, a bound that the `Drop` of `PendingCall` cannot have.
         pending.detach = Some(PendingCall::detach);
         pending
     }
@@ -155,12 +157,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
             }
-            // `new` creates a receiver for every local pid, so this arm only completes the match. No answer could arrive
-            // without a receiver, so the call is not sent.
-            (Locality::Local(cell), None) => {
-                let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
-                PendingCall::unsent(cell.core().pid(), CastError::NoProc, deadline, tracking)
-            }
+            (Locality::Local(_), None) => unreachable!("a local call has a receiver"),
         }
     }
 }

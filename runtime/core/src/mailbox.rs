@@ -34,8 +34,8 @@ pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Origin, Refused, Traced};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
 use stopping::StopRequest;
 use sync::{MutexGuard, Ordering};
+use typed::{ALWAYS, Locked, State};
 pub(crate) use typed::{AnyMailbox, Mailbox};
-use typed::{Locked, State};
 
 use crate::actor::events::Info;
 use crate::drain::work_tracking::{Incoming, Inlet};
@@ -146,7 +146,7 @@ impl AnyMailbox {
         state.pressure.watches.retain(Inlet::is_open);
         state.pressure.watches.push(inlet);
         // Only the slow path of a push tells the watches, so every push must take it.
-        state.next_check_at = 0;
+        state.room_check_threshold = ALWAYS;
     }
 
     /// Tells the watches of work that passes through no mailbox.
@@ -179,7 +179,7 @@ impl AnyMailbox {
         let state = &mut self.locked.lock().state;
         let has_finished_batch = self.handled() >= state.taken;
         if has_finished_batch && state.queued() <= self.capacity && !state.is_watched() {
-            state.next_check_at = state.pushed.saturating_add(self.capacity);
+            state.room_check_threshold = state.pushed.saturating_add(self.capacity);
         }
     }
 
@@ -275,7 +275,7 @@ impl AnyMailbox {
     }
 
     fn has_room(&self, state: &mut State) -> bool {
-        state.pushed < state.next_check_at || self.recheck_room(state)
+        state.pushed < state.room_check_threshold || self.recheck_room(state)
     }
 
     /// Checks for room, and sets the count of `pushed` at which the next check is due.
@@ -285,7 +285,8 @@ impl AnyMailbox {
         // The short path of a waiting cast must leave the reserved room to the senders that came before it.
         let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
         let checks_all = state.has_full_methods() || !state.pressure.calls.is_empty();
-        state.next_check_at = if checks_all || state.is_watched() { 0 } else { free_until };
+        state.room_check_threshold =
+            if checks_all || state.is_watched() { ALWAYS } else { free_until };
         state.pushed < full_at
     }
 

@@ -14,7 +14,7 @@ use super::stored::{
     Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
 };
 use super::submit::Update;
-use super::turn::{call_error, in_handler};
+use super::turn::{call_error, instance_for_staging};
 use super::waking::wake;
 use super::wire::Message;
 use crate::proto::keys::bytes_of;
@@ -43,7 +43,7 @@ impl<'a, B: Durable> Sending<'a, B> {
             namespace,
             key,
         });
-        Self { instance: in_handler(cx), to, receiver: PhantomData }
+        Self { instance: instance_for_staging(cx), to, receiver: PhantomData }
     }
 
     /// Adds a message to the turn.

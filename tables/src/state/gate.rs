@@ -130,8 +130,7 @@ impl Gate for Instance {
     }
 
     fn hold(&self, reply: HeldReply) {
-        self.state.lock().output.hold(reply);
-        self.release_replies();
+        self.after_write(reply);
     }
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {
@@ -161,6 +160,12 @@ impl Gate for Instance {
 }
 
 impl Instance {
+    /// Calls `callback` once the writer has stored all that it has been given so far, or has failed to.
+    pub(crate) fn after_write(&self, callback: HeldReply) {
+        self.state.lock().output.hold(callback);
+        self.release_replies();
+    }
+
     /// Reads the owner row, and tries until there is an answer. Checks that run at the same time share one linearizable
     /// read.
     async fn drive_check(self: Arc<Self>) {

@@ -56,26 +56,29 @@ impl Instance {
     pub(super) fn refuse_persist(instance: Option<&Self>, error: &TableError) -> ExitReason {
         let reason = exit_reason(error);
         if let Some(instance) = instance {
-            let mut casts = Casts::default();
             let mut state = instance.state.lock();
             state.output.on_refused(reason.clone());
-            if let Some(method) = state.cast.take() {
-                casts.add(method, 1);
-            }
+            let handled_cast = state.cast.take();
             drop(state);
-            instance.report_lost_casts(&casts, error);
+            if let Some(method) = handled_cast {
+                instance.report_lost_cast(method, error);
+            }
         }
         reason
     }
 
     /// Reports casts that were handled, but whose state was not stored.
     pub(crate) fn report_lost_casts(&self, casts: &Casts, error: &dyn Display) {
-        let kind = Some(&*self.key.kind).filter(|kind| !kind.is_empty());
-        let reason = DeadLetterReason::NotStored(error.to_string());
         for method in casts.methods() {
-            let to = Recipient { kind, name: &self.key.key };
-            self.tables.node().report_dead_letter(to, method, &reason);
+            self.report_lost_cast(method, error);
         }
+    }
+
+    pub(crate) fn report_lost_cast(&self, method: &'static str, error: &dyn Display) {
+        let kind = Some(&*self.key.kind).filter(|kind| !kind.is_empty());
+        let to = Recipient { kind, name: &self.key.key };
+        let reason = DeadLetterReason::NotStored(error.to_string());
+        self.tables.node().report_dead_letter(to, method, &reason);
     }
 }
 

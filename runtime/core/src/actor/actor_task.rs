@@ -139,7 +139,9 @@ impl<A: Actor> ActorTask<A> {
             }
 
             let Stage::Alive(actor, cx) = &mut self.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &self.exit_reporter)).await {
+            let cell = self.exit_reporter.typed_cell();
+            let node = &self.exit_reporter.node;
+            let mut reason = match caught(serve(actor, cx, cell, node)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };

@@ -191,7 +191,7 @@ impl dyn AnyCell {
             Effect::Nothing => {}
             Effect::Ends(reason) => {
                 if reason == ExitReason::Shutdown {
-                    crate::supervisor::report_interrupted(self.core());
+                    crate::supervisor::report_unfinished(self.core());
                 }
                 self.core().kill(reason);
             }

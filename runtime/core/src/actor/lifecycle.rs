@@ -1,5 +1,7 @@
 //! The life of an actor as others see it: it runs, gains links and monitors, may be killed, and exits.
 //!
+//! Each actor has one [`Core`], which holds that state. Other actors and the node use it without knowing the actor's type.
+//!
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
 
@@ -50,7 +52,7 @@ pub(crate) struct Core {
 /// The state under an actor's lock, in the order in which it comes into use.
 struct Lifecycle {
     // While the actor starts.
-    /// Whether `init` has spent part of its timeout in one of the node's queues. If so, the timeout restarts on expiry.
+    /// Whether `init` has waited in one of the node's queues, which extends its timeout. See [`start`].
     start_wait: StartWait,
     /// Aborts the actor's task or thread. A kill takes it.
     kill: Option<KillSwitch>,
@@ -58,7 +60,7 @@ struct Lifecycle {
     // While it runs. An `Outlined` is an `Option` whose drop is not inlined.
     /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
     bonds: Outlined<Box<Bonds>>,
-    /// Signals about links that wait to be sent; `None` if there are none.
+    /// Signals about links that wait to be sent. See [`outgoing_signals`].
     outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node's tables.
     is_listed: bool,
@@ -66,10 +68,10 @@ struct Lifecycle {
     extras: LazyBox<Extras>,
 
     // While it exits.
-    /// The outcome of draining the actor together with its children. `None` until such a drain ends.
+    /// The outcome of draining the actor together with its children, once that has ended. See [`hosting`].
     drained: Option<Drained>,
     exit_state: ExitState,
-    /// Whether the exited actor has released everything that it held.
+    /// Whether the exited actor has released everything that it held. See [`waiters`].
     is_torn_down: bool,
 }
 
@@ -83,7 +85,7 @@ enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
     Decided(SmallReason),
-    /// The actor has stopped, and is waiting for its [children](super::child_exits).
+    /// The actor has stopped, and is waiting for its [children](super::child_exits). See [`lingering`].
     Lingering {
         reason: SmallReason,
         /// Whether the calls that the actor left unanswered have been failed ahead of its exit. A child may be one of
@@ -184,10 +186,11 @@ impl Core {
     /// the lock, so a later exit always removes the entry again.
     pub(crate) fn register_if_alive<T>(&self, register: impl FnOnce() -> T) -> Option<T> {
         let mut lifecycle = self.lifecycle.lock();
-        lifecycle.is_listed = true;
         if lifecycle.exit_reason().is_some() {
             return None;
         }
+
+        lifecycle.is_listed = true;
         Some(register())
     }
 
@@ -220,7 +223,7 @@ impl Core {
             && self.parent.is_none()
             && lifecycle.bonds.is_none()
             && !lifecycle.is_listed
-            && !lifecycle.extras.is_set();
+            && !lifecycle.may_have_tasks_or_waiters();
         if is_plain {
             lifecycle.exit_state = ExitState::Exited(ExitReason::Normal.into());
         }
@@ -248,6 +251,12 @@ impl Core {
 }
 
 impl Lifecycle {
+    /// Both are recorded in `extras`, so an actor that has never allocated those has neither.
+    #[inline]
+    fn may_have_tasks_or_waiters(&self) -> bool {
+        self.extras.is_set()
+    }
+
     fn exit_reason(&self) -> Option<&ExitReason> {
         match &self.exit_state {
             ExitState::Exited(reason) => Some(reason),

@@ -8,7 +8,6 @@ pub(super) mod gating;
 mod taken;
 mod traced;
 
-use std::any::Any;
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::task::{Context, Poll};
@@ -18,7 +17,6 @@ use taken::{FastPath, Next, TakenMessages};
 
 use crate::actor::cell::ActorCell;
 use crate::actor::context::{Continuation, Cx, finish_continuations};
-use crate::actor::start_and_exit::ExitReporter;
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace;
 use crate::lazy::SmallReason;
@@ -37,22 +35,24 @@ const REPORTED_MESSAGES_MIN: u64 = 64;
 pub(super) fn serve<'a, A: Actor>(
     actor: &'a mut A,
     cx: &'a mut Cx<A>,
-    exit_reporter: &'a ExitReporter,
+    cell: &'a ActorCell<A>,
+    node: &'a Node,
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
-    let mut state = LoopState::<A>::new(exit_reporter);
-    let mut fairness = Fairness::new::<A>(state.node);
+    let mut state = LoopState { cell, node, reported: 0 };
+    let mut fairness = Fairness::new::<A>(node);
+    // `taken` holds the context for its `Drop`, which passes unhandled messages on even after a panic or a kill.
     let mut taken = TakenMessages::new(cx);
 
     async move {
         let reason = loop {
-            // Nearly always, the batch begins with a plain message, and nothing else needs attention.
-            let fast_path = taken.begin_first(actor, state.cell);
-            if fast_path == FastPath::Ready {
-                // `Ready` means that the batch begins with a message, so the `else` is never taken.
+            // Nearly always, the batch begins with a plain message, and nothing else needs attention. That message goes
+            // straight from the batch to its handler: a single `next()` would copy it, which takes longer than a small handler.
+            let fast_path = taken.try_fast_path(actor, state.cell);
+            if fast_path == FastPath::MessageInFront {
                 let Some(Item::Message(message)) = taken.batch.pop_front() else { continue };
                 actor.handle(message, taken.cx).await?;
             } else {
-                match taken.next_slow(fast_path, actor, state.cell) {
+                match taken.take_slow_path(fast_path, actor, state.cell) {
                     Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
                     Next::Item(Item::Traced(message)) => {
                         traced::handle(actor, *message, taken.cx, state.cell).await?;
@@ -68,23 +68,25 @@ pub(super) fn serve<'a, A: Actor>(
                     // The item was postponed, or is no longer wanted.
                     Next::Skip => {}
                     // An actor with persistent state must wait for its writes before it continues.
-                    Next::Gate => {
+                    Next::WaitForGate => {
                         state.cell.activity.note_at_gate();
                         gating::changed(&taken.cx.common).await;
                     }
-                    // The batch is used up, or the actor has to stop. The mailbox tells which.
-                    Next::Wait => {
+                    Next::RefillOrStop => {
                         state.cell.activity.note_idle();
                         state.report_handled(REPORTED_MESSAGES_MIN);
 
                         let next_batch = poll_fn(|task| {
                             poll_next_batch(state.cell, &mut taken.batch, &mut fairness, task)
                         });
-                        let Err(reason) = next_batch.await else { continue };
-
-                        // The actor was asked to stop, or has finished draining.
-                        taken.reject_if_draining(state.node);
-                        break reason.to_reason();
+                        match next_batch.await {
+                            Ok(()) => continue,
+                            // The actor was asked to stop, or has finished draining.
+                            Err(reason) => {
+                                taken.reject_if_draining(state.node);
+                                break reason.to_reason();
+                            }
+                        }
                     }
                 }
             }
@@ -129,14 +131,7 @@ struct LoopState<'a, A: Actor> {
     reported: u64,
 }
 
-impl<'a, A: Actor> LoopState<'a, A> {
-    /// Borrows the actor's record from `exit_reporter`, because handlers borrow the context mutably.
-    fn new(exit_reporter: &'a ExitReporter) -> Self {
-        let cell: &dyn Any = &*exit_reporter.cell;
-        let Some(cell) = cell.downcast_ref() else { unreachable!("it is this actor's record") };
-        Self { cell, node: &exit_reporter.node, reported: 0 }
-    }
-
+impl<A: Actor> LoopState<'_, A> {
     /// Adds the newly handled messages to the node's counter, if there are `at_least` that many.
     fn report_handled(&mut self, at_least: u64) {
         let handled = self.cell.mailbox.handled();

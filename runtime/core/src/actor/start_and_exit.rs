@@ -1,11 +1,13 @@
 //! Reports whether an actor has started, and later its exit.
 
+use std::any::Any;
 use std::future::{Future, Pending, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use crate::actor::cell::AnyCell;
+use crate::actor::Actor;
+use crate::actor::cell::{ActorCell, AnyCell};
 use crate::actor::lifecycle::StartWait;
 use crate::diagnostics::deadlocks;
 use crate::error::SpawnError;
@@ -46,6 +48,13 @@ impl ExitReporter {
             Answer::Remote(asker) => std::mem::take(&mut asker.permit),
         };
         Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_reported: false }
+    }
+
+    /// Lends the actor's record to its loop. The context cannot do so, because handlers borrow it mutably.
+    pub(super) fn typed_cell<A: Actor>(&self) -> &ActorCell<A> {
+        let cell: &dyn Any = &*self.cell;
+        let Some(cell) = cell.downcast_ref() else { unreachable!("it is this actor's record") };
+        cell
     }
 
     /// See [`SpawnReply::defer`]. Also returns `None` if the actor has already started.

@@ -244,3 +244,23 @@ impl Drop for Marker {
         }
     }
 }
+
+#[cfg(test)]
+#[cfg(not(starlings_loom))]
+mod tests {
+    use super::{Arc, Inlet, Watch};
+    use crate::mailbox::{Mailbox, Origin, Overflow};
+
+    #[test]
+    fn a_remote_cast_without_arguments_counts_as_remote() {
+        let watch = Arc::<Watch>::default();
+        let mailbox = Mailbox::new(1, Overflow::DropOldest);
+        mailbox.watch(Inlet { watch: Arc::downgrade(&watch), receiver: 1 });
+
+        mailbox.push_with_policy(1_u32, None, Origin::Local).unwrap();
+        assert!(!watch.has_remote_senders());
+
+        mailbox.push_with_policy(2, None, Origin::Remote { bytes: 0 }).unwrap();
+        assert!(watch.has_remote_senders());
+    }
+}

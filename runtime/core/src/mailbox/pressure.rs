@@ -1,6 +1,7 @@
 //! The state that most mailboxes never need: waiting senders, the size of messages from other nodes, and watches.
 
 use super::guards::Guards;
+use super::typed::{ALWAYS, NEVER};
 use super::waiting_senders::{WaitFor, WaitList, Wakeups};
 use super::{REMOTE_BYTES_MAX, State, StopRequest};
 use crate::drain::work_tracking::{Incoming, Inlet};
@@ -75,11 +76,11 @@ impl State {
 
     /// Returns the count of handled messages at which the actor must start checking for a stop request and for waiting
     /// senders.
-    pub(super) fn attention_at(&self, capacity: u64) -> u64 {
+    pub(super) fn attention_threshold(&self, capacity: u64) -> u64 {
         if matches!(self.stop_request, StopRequest::Now(_)) || self.pressure.waiting.has_senders() {
-            0
+            ALWAYS
         } else if self.pressure.waiting.is_empty() {
-            u64::MAX
+            NEVER
         } else {
             self.pushed.saturating_sub(capacity / 2)
         }

@@ -26,6 +26,12 @@ use crate::reason::ExitReason;
 /// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
 const IDLE_SLOTS_MAX: usize = 32;
 
+/// A threshold that every count of messages has reached.
+pub(super) const ALWAYS: u64 = 0;
+
+/// A threshold that no count of messages reaches.
+pub(super) const NEVER: u64 = u64::MAX;
+
 /// The mailbox of an actor whose messages have the type `M`.
 ///
 /// ```text
@@ -54,10 +60,10 @@ pub(crate) struct Shared<Q: ?Sized> {
     /// How many messages the actor has set aside until their guard holds. Only the actor writes it.
     pub(super) postponed: AtomicU64,
     /// Once `handled` reaches this value, the actor checks between messages for a stop request and for waiting senders. It
-    /// is written under the lock, and is `u64::MAX` while there is neither.
-    pub(super) attention_at: AtomicU64,
+    /// is written under the lock, and is [`NEVER`] while there is neither.
+    pub(super) attention_threshold: AtomicU64,
 
-    /// How many unhandled messages the mailbox holds.
+    /// The number of unhandled messages, in the queue and the actor's batch together, at which the mailbox is full.
     pub(super) capacity: u64,
     /// How long a sender spins if another holds the lock.
     pub(super) backoff: Backoff,
@@ -87,18 +93,20 @@ pub(super) struct State {
     /// How many messages were ever accepted and not evicted. The mailbox's length is `pushed - handled`.
     pub(super) pushed: u64,
     /// There is known to be room until `pushed` reaches this value, so senders need not read `handled` before then. Setting
-    /// it to 0 sends every push down the slow path.
-    pub(super) next_check_at: u64,
+    /// it to [`ALWAYS`] sends every push down the slow path.
+    pub(super) room_check_threshold: u64,
     /// Whether the actor has found the queue empty, so that the next sender must wake it.
     pub(super) is_actor_waiting: bool,
 
+    // A drain sets these three in order. A stop sets only `is_closed`, and its exit then sets `refuses_messages`.
     /// Whether new messages are refused. The actor may still be handling the queued ones, and events still arrive.
     pub(super) refuses_messages: bool,
-    /// Whether the actor takes nothing more from the mailbox, so that events are dropped.
-    pub(super) is_closed: bool,
-    /// Whether the actor is exiting because it has handled everything that was queued.
+    /// Whether the actor has handled everything that was queued.
     pub(super) is_drained: bool,
-    /// Whether the actor has exited without handling a cast.
+    /// Whether the actor takes nothing more from the mailbox, so events are dropped too.
+    pub(super) is_closed: bool,
+
+    /// Whether the exiting actor has left a cast unhandled, so that the calls behind that cast must fail.
     pub(super) has_left_cast: bool,
 
     /// The value of `pushed` when the actor last took the queue.
@@ -120,7 +128,7 @@ impl<M: Send + 'static> Mailbox<M> {
         let shared = Shared {
             handled: AtomicU64::new(0),
             postponed: AtomicU64::new(0),
-            attention_at: AtomicU64::new(u64::MAX),
+            attention_threshold: AtomicU64::new(NEVER),
             capacity,
             backoff: Backoff::new(),
             overflow,
@@ -279,11 +287,11 @@ impl State {
     fn new(capacity: u64) -> Self {
         Self {
             pushed: 0,
-            next_check_at: capacity,
+            room_check_threshold: capacity,
             is_actor_waiting: false,
             refuses_messages: false,
-            is_closed: false,
             is_drained: false,
+            is_closed: false,
             has_left_cast: false,
             taken: 0,
             queued_at: Instant::from_ticks(0),
@@ -296,7 +304,7 @@ impl State {
     /// Whether a sender must check for room, instead of relying on the result of the last check.
     #[inline]
     fn is_room_check_due(&self) -> bool {
-        self.pushed >= self.next_check_at
+        self.pushed >= self.room_check_threshold
     }
 
     /// Records that `count` messages are added to the queue. `count` must be at least 1.

@@ -342,7 +342,9 @@ impl AnyMailbox {
         if has_just_arrived {
             // An empty mailbox reserves nothing, or a woken sender that is not polled would block it for good.
             let is_empty = state.pushed <= self.handled();
-            return state.pushed < state.next_check_at || self.has_free_room(state) || is_empty;
+            return state.pushed < state.room_check_threshold
+                || self.has_free_room(state)
+                || is_empty;
         }
 
         let waiting = &mut state.pressure.waiting;
@@ -363,12 +365,12 @@ impl AnyMailbox {
     /// message.
     #[inline]
     pub(crate) fn needs_attention(&self) -> bool {
-        self.handled() >= self.attention_at.load(Ordering::Acquire)
+        self.handled() >= self.attention_threshold.load(Ordering::Acquire)
     }
 
     /// Updates the count of handled messages at which the actor must start checking the mailbox.
     pub(super) fn update_attention(&self, state: &State) {
-        self.attention_at.store(state.attention_at(self.capacity), Ordering::Release);
+        self.attention_threshold.store(state.attention_threshold(self.capacity), Ordering::Release);
     }
 
     /// Wakes a waiting sender for the room that the actor has made by taking one message.

@@ -58,6 +58,8 @@ impl<A: Actor> Pid<A> {
     /// If the future is dropped early, the message is not sent.
     #[inline]
     pub fn cast_wait(&self, message: A::Message) -> impl Future<Output = Result<(), CastError>> {
+        // `redirect` does not apply. A pid has one only while it is lent to the synchronous closure of `Via::cast`, which can
+        // neither await this future nor return it.
         self.locality().cast_wait(message)
     }
 

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 /// and a waiting caller (`W`).
 #[derive(Debug)]
 pub(crate) struct Route<T, R, C, W> {
-    target: Option<T>,
+    binding: Option<T>,
     /// The receipt for the last cast that may still be returned.
     in_flight: Option<R>,
     returned: Vec<C>,
@@ -55,7 +55,7 @@ pub(crate) enum Step<T, R, C, W> {
 impl<T, R, C, W> Default for Route<T, R, C, W> {
     fn default() -> Self {
         Self {
-            target: None,
+            binding: None,
             in_flight: None,
             returned: Vec::new(),
             queue: VecDeque::new(),
@@ -68,12 +68,12 @@ impl<T, R, C, W> Default for Route<T, R, C, W> {
 
 /// Methods for senders.
 impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
-    pub(crate) const fn target(&self) -> Option<&T> {
-        self.target.as_ref()
+    pub(crate) const fn binding(&self) -> Option<&T> {
+        self.binding.as_ref()
     }
 
-    pub(crate) const fn target_mut(&mut self) -> Option<&mut T> {
-        self.target.as_mut()
+    pub(crate) const fn binding_mut(&mut self) -> Option<&mut T> {
+        self.binding.as_mut()
     }
 
     pub(crate) const fn in_flight(&self) -> Option<&R> {
@@ -81,8 +81,8 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     }
 
     /// Returns the instance if a sender may send to it directly, which is when no task is draining the queue.
-    pub(crate) fn direct(&self) -> Option<&T> {
-        self.target.as_ref().filter(|_| !self.is_driven)
+    pub(crate) fn binding_unless_queueing(&self) -> Option<&T> {
+        self.binding.as_ref().filter(|_| !self.is_driven)
     }
 
     /// Whether every accepted cast is known to be in a mailbox. `is_confirmed` says whether a flush has covered a receipt.
@@ -94,15 +94,15 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     }
 
     /// Binds to an instance that a sender has located, unless that could reorder casts.
-    pub(crate) fn offer(&mut self, target: T) {
+    pub(crate) fn offer(&mut self, binding: T) {
         if !self.is_driven && self.in_flight.is_none() {
-            self.target = Some(target);
+            self.binding = Some(binding);
         }
     }
 
     /// Forgets the instance.
     pub(crate) fn unbind(&mut self) {
-        self.target = None;
+        self.binding = None;
     }
 
     /// Records that a cast was sent to another node.
@@ -124,7 +124,7 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
 
     /// Takes back a cast that the instance has refused. Call [`Route::needs_driver`] afterwards.
     pub(crate) fn on_returned(&mut self, cast: C) {
-        self.target = None;
+        self.binding = None;
         self.returned.push(cast);
     }
 
@@ -156,7 +156,7 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
             self.is_driven = false;
             return Step::Idle;
         }
-        if self.target.is_none() {
+        if self.binding.is_none() {
             if let Some(receipt) = &self.in_flight {
                 return Step::Flush(receipt.clone());
             }
@@ -166,18 +166,18 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         }
         let next = self.queue.front().map_or(u64::MAX, |cast| cast.number);
         if let Some(caller) = self.callers.pop_front_if(|caller| caller.number < next) {
-            return Step::Admit(self.target.clone(), caller.item);
+            return Step::Admit(self.binding.clone(), caller.item);
         }
-        let Some(target) = self.target.clone() else { return Step::Locate };
-        self.queue.pop_front().map_or(Step::Locate, |cast| Step::Send(target, cast.item))
+        let Some(binding) = self.binding.clone() else { return Step::Locate };
+        self.queue.pop_front().map_or(Step::Locate, |cast| Step::Send(binding, cast.item))
     }
 
     pub(crate) fn flushed(&mut self) {
         self.in_flight = None;
     }
 
-    pub(crate) fn located(&mut self, target: T) {
-        self.target = Some(target);
+    pub(crate) fn located(&mut self, binding: T) {
+        self.binding = Some(binding);
     }
 
     /// Puts a cast at the front of the queue, and ahead of all callers.

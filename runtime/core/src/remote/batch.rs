@@ -126,7 +126,7 @@ impl Batch<'_> {
                 self.session.on_call(to, cast, call, deadline_ms);
             }
             Some((Header::Reply { call }, reply)) if check.0.is_empty() => {
-                self.wakes.add(self.session.answer(call, Ok(reply)));
+                self.wakes.add(self.session.on_answer(call, Ok(reply)));
             }
             Some(_) | None => self.deliver_one(check, envelope)?,
         }

@@ -5,6 +5,7 @@
 //! go to the waiting caller, and the other kinds go to the modules that implement them.
 
 mod opening;
+mod session_events;
 mod signals;
 mod spawns;
 
@@ -24,7 +25,7 @@ use crate::function::error::RunError;
 use crate::function::registered;
 use crate::node::Node;
 use crate::pid::AnyPid;
-use crate::reason::{DownReason, ExitReason};
+use crate::reason::ExitReason;
 use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
@@ -38,7 +39,7 @@ use crate::supervisor::report_drained;
 pub use opening::Ingress;
 
 /// The error for an envelope or a greeting that cannot be decoded. The session that it arrived on must be closed with
-/// [`DownReason::ProtocolError`]. Nothing else is affected.
+/// [`DownReason::ProtocolError`](crate::DownReason::ProtocolError). Nothing else is affected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProtocolViolation(pub String);
@@ -55,40 +56,6 @@ pub struct SessionIngress {
 }
 
 impl SessionIngress {
-    /// Whether this node needs the session, or has used it since the last call of this method: see [`Node::hold`]. Call
-    /// it after the outlet has stopped accepting envelopes, and before the two sides agree to close the session with
-    /// [`DownReason::Idle`].
-    #[must_use]
-    pub fn is_needed(&self) -> bool {
-        self.peer.is_needed(&self.node)
-    }
-
-    /// Reports that the outlet accepts envelopes again, after it refused some with
-    /// [`OutletError::Idle`](crate::OutletError::Idle). The buffered envelopes have been sent when this returns.
-    pub fn resumed(&self) {
-        self.peer.resumed();
-    }
-
-    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::OutletError::Busy).
-    #[doc(hidden)]
-    pub fn fill(&self, lane: u8) {
-        self.peer.change_route(|route| route.fill(lane));
-
-        // A shutdown waits for the queue to shrink.
-        if self.node.is_leaving() {
-            self.node.state_waiters().wake();
-        }
-    }
-
-    /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
-    /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
-    pub fn down(&self, reason: DownReason) {
-        let was_open = std::mem::take(&mut *self.is_open.lock());
-        if was_open {
-            self.node.session_down(&self.peer, self.hidden, reason);
-        }
-    }
-
     /// Dispatches an envelope of any kind.
     ///
     /// `check` is the sender's fingerprint of a method's types, which detects incompatible builds. `wakes` collects the callers
@@ -129,10 +96,12 @@ impl SessionIngress {
             }
 
             // Replies, and calls in progress.
-            Header::Reply { call } => wakes.add(self.answer(call, Ok(payload))),
-            Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
+            Header::Reply { call } => wakes.add(self.on_answer(call, Ok(payload))),
+            Header::ReplyError { call, error } => {
+                wakes.add(self.on_answer(call, Err(error.into())))
+            }
             Header::HandlerError { call, error } => {
-                wakes.add(self.answer(call, Err(Failed::by_handler(error))));
+                wakes.add(self.on_answer(call, Err(Failed::by_handler(error))));
             }
             Header::Cancel { call } => self.on_cancel(call),
             Header::Pull { stream, call } => self.on_pull(stream, call),
@@ -147,12 +116,10 @@ impl SessionIngress {
             Header::SpawnChild(request, shutdown) => {
                 self.on_spawn(*request, Some(shutdown), check, payload);
             }
-            Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
-                // An actor may have been woken for this answer, so stop batching wake-ups.
-                None => wakes.stop_batching(),
-                spawner => wakes.add(spawner),
-            },
-            Header::SpawnFailed { call, error } => wakes.add(self.on_spawned(call, Err(error))),
+            Header::Spawned { call, serial } => self.on_spawned(call, serial, wakes),
+            Header::SpawnFailed { call, error } => {
+                wakes.add(self.on_spawn_outcome(call, Err(error)))
+            }
 
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
@@ -258,7 +225,7 @@ impl SessionIngress {
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
     #[inline]
-    pub(super) fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
+    pub(super) fn on_answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
         let Some(slot) = self.peer.take_slot(call) else {
             // The caller has given up. The late reply may have opened a stream, which must not wait for a reader.
             if answer.is_ok() {

@@ -62,13 +62,13 @@ impl Router {
     ) -> Result<Admission, RefError> {
         self.note_wait();
         let admitted = {
-            let mut route = self.lock_current();
+            let mut route = self.lock_and_rebind();
             if let Some(call) = refused {
                 // The sender runs meanwhile. Its next message is either noted by now, or finds this call in the queue.
                 if !call.is_latest() {
                     return Err(CallError::NoProc.into());
                 }
-            } else if let Some(bound) = route.direct()
+            } else if let Some(bound) = route.binding_unless_queueing()
                 && bound.meets(need)
                 && !bound.is_starting()
             {

@@ -89,8 +89,11 @@ impl Driver {
         let mut has_located = false;
         loop {
             // A new location is used at least once, even if routes change faster than they can be looked up.
-            let step =
-                if has_located { router.route.lock().step() } else { router.lock_current().step() };
+            let step = if has_located {
+                router.route.lock().step()
+            } else {
+                router.lock_and_rebind().step()
+            };
             has_located = matches!(step, Step::Locate | Step::Admit(None, Caller::Sent(_)));
 
             match step {
@@ -195,7 +198,7 @@ impl Driver {
                     router.on_refused(to.pid(), &mut self.retry).await;
                 }
             }
-            Err(Unsent::Invalid(error)) => {
+            Err(Unsent::Undeliverable(error)) => {
                 router.drop_casts(vec![cast], &DeadLetterReason::BadMessage(error.to_string()));
             }
             Err(Unsent::Full | Unsent::QueueFull) => Box::pin(self.wait_for_room(&to, cast)).await,

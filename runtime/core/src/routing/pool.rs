@@ -155,7 +155,7 @@ impl Pool {
                 tried.contains(member.pid()) || self.vacancy(member.pid()) == Vacancy::Full;
             let sent = match member.check_type(message) {
                 Ok(()) => router.send(router.route.lock(), &member, message, lane, accepted_at),
-                Err(why) => Err(Unsent::Invalid(CastError::BadMessage(why))),
+                Err(why) => Err(Unsent::Undeliverable(CastError::BadMessage(why))),
             };
 
             if is_last || !matches!(sent, Err(Unsent::Full | Unsent::Closed)) {

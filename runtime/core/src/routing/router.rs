@@ -1,8 +1,8 @@
 //! The router of one address, and its decision to send a cast at once or to queue it.
 //!
 //! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
-//! router sends casts straight to the current instance. While there is none, it queues them, and a background task, the
-//! [driver](super::driver), finds the next instance and sends them in order.
+//! router binds to the current instance, and sends casts straight to it. While there is none, it queues them, and a
+//! background task, the [driver](super::driver), finds the next instance and sends them in order.
 
 mod cast_wait;
 mod casting;
@@ -24,7 +24,7 @@ use super::caller::Caller;
 use super::fixed::Fixed;
 use super::pool::Pool;
 use super::returns::Receipt;
-use super::sent_calls::LatestCalls;
+use super::sent_calls::RetryableCalls;
 use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
 use crate::message::erased::AnyMessage;
@@ -45,8 +45,8 @@ pub(crate) struct Router {
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     casting: OnceLock<Casting>,
 
-    /// The open calls that are the latest message of their sender. Only those can be retried without breaking its order.
-    pub(super) latest_calls: OnceLock<Arc<LatestCalls>>,
+    /// The open calls whose sender has sent nothing since. A retry of any other call would arrive out of order.
+    pub(super) retryable_calls: OnceLock<Arc<RetryableCalls>>,
     /// Whether [`Router::relay`], a shortcut that only the first call may take, has been tried.
     has_relayed: AtomicBool,
 }
@@ -79,10 +79,10 @@ pub(super) enum Unsent {
     Full,
     /// The router's own queue is full.
     QueueFull,
-    /// The instance accepts no more messages.
+    /// This instance accepts no more messages, but the next one may.
     Closed,
-    /// No instance would accept the cast.
-    Invalid(CastError),
+    /// No instance would accept the cast, or there will be no further instance.
+    Undeliverable(CastError),
 }
 
 impl Router {
@@ -93,7 +93,7 @@ impl Router {
             mode,
             route: Mutex::default(),
             casting: OnceLock::new(),
-            latest_calls: OnceLock::new(),
+            retryable_calls: OnceLock::new(),
             has_relayed: AtomicBool::new(false),
         }
     }
@@ -124,11 +124,10 @@ impl Router {
             return pool.send_directly(self, message);
         }
 
-        // A retry of this sender's previous call would arrive after this cast, out of order.
-        self.forget_latest_call();
+        self.forbid_retry_of_previous_call();
 
-        let route = self.lock_current();
-        let Some(binding) = route.direct().cloned() else {
+        let route = self.lock_and_rebind();
+        let Some(binding) = route.binding_unless_queueing().cloned() else {
             // No instance is known, or the driver is still sending earlier messages.
             return Attempt::MustQueue;
         };
@@ -150,11 +149,11 @@ impl Router {
         }
     }
 
-    /// Locks the route, and brings its instance up to date as far as that is possible without waiting.
-    pub(super) fn lock_current(&self) -> MutexGuard<'_, ActiveRoute> {
+    /// Locks the route, drops an outdated binding, and binds to the current instance if that needs no waiting.
+    pub(super) fn lock_and_rebind(&self) -> MutexGuard<'_, ActiveRoute> {
         let mut route = self.route.lock();
         let locator = &self.context.locator;
-        if let Some(binding) = route.target()
+        if let Some(binding) = route.binding()
             && !locator.is_current(&self.key, &binding.location)
         {
             route.unbind();
@@ -162,7 +161,7 @@ impl Router {
 
         // Another node sends back the casts that reach a closed mailbox. A message to a new instance could overtake those,
         // so the route changes instances only once every earlier cast is known to be in a mailbox.
-        if route.target().is_none()
+        if route.binding().is_none()
             && route.is_settled(Receipt::is_confirmed)
             && let Some(location) = locator.locate_now(&self.key)
         {
@@ -174,7 +173,7 @@ impl Router {
     /// Forgets the current instance if it is this one.
     fn unbind(&self, pid: &AnyPid) {
         let mut route = self.route.lock();
-        if route.target().is_some_and(|binding| binding.instance.pid() == pid) {
+        if route.binding().is_some_and(|binding| binding.instance.pid() == pid) {
             route.unbind();
         }
     }
@@ -186,7 +185,7 @@ impl Router {
         // Check for a shutdown under the lock, so that the shutdown finds every cast that was accepted.
         let mut route = self.route.lock();
         if self.context.is_closed() {
-            return Err(Unsent::Closed);
+            return Err(Unsent::Undeliverable(CastError::NoProc));
         }
 
         route.enqueue(Queued { message: message.boxed(), metadata });
@@ -207,7 +206,7 @@ impl Router {
                 CastError::Overloaded
             }
             Unsent::Closed => CastError::NoProc,
-            Unsent::Invalid(error) => error,
+            Unsent::Undeliverable(error) => error,
         }
     }
 

@@ -13,11 +13,11 @@ use crate::remote::carrier::LaneKey;
 
 /// The numbers of the open calls that no message has followed, by the [`LaneKey`] of their sender.
 #[derive(Default)]
-pub(super) struct LatestCalls(Mutex<OrdMap<u64, u64>>);
+pub(super) struct RetryableCalls(Mutex<OrdMap<u64, u64>>);
 
-/// Lists a call in [`LatestCalls`] until it ends, or its sender sends another message.
+/// Lists a call in [`RetryableCalls`] until it ends, or its sender sends another message.
 pub(super) struct SentCall {
-    latest: Arc<LatestCalls>,
+    latest: Arc<RetryableCalls>,
     /// The lane of the sender, whose later messages must stay behind the call.
     pub(super) lane: LaneKey,
     number: u64,
@@ -26,7 +26,7 @@ pub(super) struct SentCall {
 impl Router {
     /// Records a call as the latest message of the current sender.
     pub(super) fn note_sent_call(&self) -> SentCall {
-        let latest = Arc::clone(self.latest_calls.get_or_init(Arc::default));
+        let latest = Arc::clone(self.retryable_calls.get_or_init(Arc::default));
         let lane = LaneKey::of_sender();
         let number = self.context.node.next_ref();
 
@@ -37,14 +37,14 @@ impl Router {
     /// Unlists the current sender's call, because a cast or an awaited call follows it. Call this before the route is locked
     /// for that message.
     #[inline]
-    pub(super) fn forget_latest_call(&self) {
-        if let Some(latest) = self.latest_calls.get() {
+    pub(super) fn forbid_retry_of_previous_call(&self) {
+        if let Some(latest) = self.retryable_calls.get() {
             latest.forget_sender();
         }
     }
 }
 
-impl LatestCalls {
+impl RetryableCalls {
     #[inline(never)]
     fn forget_sender(&self) {
         self.0.lock().remove(&LaneKey::of_sender().0);

@@ -145,7 +145,7 @@ impl Node {
     /// Whether a router holds casts for a supervised actor that has not finished its `init`.
     fn awaits_start(&self) -> bool {
         self.any_router(&|router| {
-            let target = router.route.lock().target().cloned();
+            let target = router.route.lock().binding().cloned();
             router.deliverable() > 0
                 && target.map_or_else(
                     || router.context.locator.is_supervised(&router.key),

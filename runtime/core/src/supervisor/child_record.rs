@@ -1,13 +1,16 @@
 //! The data that a supervisor keeps for a child.
 
+use super::Supervisor;
 use super::child::ChildSpec;
 use super::placement::Assignment;
 use super::reservations::Reservations;
 use super::restart_state::Slot;
+use crate::actor::context::Cx;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
+use crate::proto::supervision::{ChildKey, ChildRules};
 use crate::reason::ExitReason;
 
 const LOG_TARGET: &str = "starlings_runtime::supervisor::adopted";
@@ -93,5 +96,32 @@ impl ChildRecord {
                 "caught a panic while dropping a child's arguments or the state kept for its restart"
             );
         }
+    }
+}
+
+impl Supervisor {
+    /// Stores the spec of a new child, and returns its key.
+    pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
+        let key = self.state.next_key();
+        // If an actor owns this supervisor, its drain covers the children too: together they form a unit.
+        self.share_with_unit(key, &spec, cx);
+        self.records.insert(key, ChildRecord::new(spec, cx.node()));
+        key
+    }
+
+    /// Returns the rules by which the state machine treats a child.
+    pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
+        // A child that may start pending is accepted even if its first start fails. An unused pid identifies it until it runs.
+        let pending_pid = if spec.may_start_pending { Some(cx.node().unused_pid()) } else { None };
+        ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
+    }
+
+    /// The child's id, for logs.
+    pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
+        self.records.get(&key).map(|record| record.spec.id.as_str())
+    }
+
+    pub(super) fn is_active(&self, key: ChildKey) -> bool {
+        self.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 }

@@ -2,24 +2,16 @@
 //!
 //! Requests from callers and reports about children become inputs of the state machine (`self.state`). Its outputs are commands,
 //! such as starting a child, which this module performs. The result of a command comes back later as another report.
-//!
-//! Around each input, the supervisor updates its *claims*: what it holds on behalf of a child, such as the child's names.
 
 mod claims;
 mod deadlines;
 mod unit;
 
-use std::fmt;
-
-use super::child::ChildSpec;
-use super::child_record::ChildRecord;
 use super::reports::Report;
-use super::{PendingReply, Supervisor, report_interrupted};
+use super::{PendingReply, Supervisor, report_unfinished};
 use crate::actor::context::Cx;
-use crate::diagnostics::journal::Topic;
-use crate::pid::AnyPid;
 use crate::proto::supervision::{
-    ChildKey, ChildRules, ExitCause, Input, Output, Request, RequestId, StopInput,
+    ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
 };
 use crate::reason::ExitReason;
 pub(super) use deadlines::Elapsed;
@@ -65,13 +57,16 @@ impl Supervisor {
 
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
-        // Look the child up first, because the input may remove it from the state machine.
+        // These steps read the child's pid and status, which the input may erase.
         let child = self.state.child_of(&input);
-        self.update_claims_before_input(child, &input);
+        self.inherit_reservations(&input);
+        self.note_planned_stop(child, &input);
 
         let mut outbox = Vec::new();
         self.state.handle(self.clock_origin.elapsed(), input, &mut outbox);
-        self.prepare_for_outputs(child, &outbox, cx);
+
+        self.publish_decisions(child, &outbox, cx);
+        self.reports.set_wakes_on_start(self.is_start_report_urgent());
         for output in outbox {
             self.perform(output, cx);
         }
@@ -81,28 +76,50 @@ impl Supervisor {
         self.set_alarm(cx);
     }
 
-    /// Updates the driver's records to match the new state. `child` is the one that the input referred to.
-    fn prepare_for_outputs(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
+    /// Tells other supervisors and senders what the state machine has decided about `child` and its siblings.
+    ///
+    /// This precedes the outputs, so that a start is not placed by an outdated load, and a standby on another node does not wait
+    /// for a supervisor that is giving up.
+    fn publish_decisions(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
         if self.state.is_shutting_down() {
             // The actors above and below this supervisor see its status through `branch`.
             self.branch.note_stopping();
         }
 
-        self.update_claims_after_input(child, outbox, cx);
-        self.reports.wake_on_start_report(self.is_start_report_urgent());
+        // A child that is no longer active does not count towards the load of its node.
+        if let Some(key) = child
+            && !self.is_active(key)
+        {
+            self.release_assignment(key);
+        }
+
+        // Other nodes learn that a singleton has exited for good through this supervisor's candidacy to run it, so the
+        // announcement precedes the withdrawal.
+        for output in outbox {
+            if let Output::Finished { key } = output {
+                self.announce_finished(*key);
+            }
+        }
+        self.withdraw_candidacy_if_unwanted(child);
+
+        // A child's addresses stay reserved while it is running or is going to start.
+        if let Some(key) = child {
+            self.update_reservations(key, cx.node());
+        }
     }
 
     /// Whether a successful start must wake the supervisor. If nothing depends on the start, its report can wait, which saves a
     /// wake-up for each restart.
     fn is_start_report_urgent(&self) -> bool {
         let Some(key) = self.state.deferrable_start() else { return true };
-        self.is_start_relevant_to_claims(key)
+        self.affects_election(key) || self.start_releases_reservations(key)
     }
 
     fn perform(&mut self, output: Output, cx: &Cx<Self>) {
         match output {
             Output::Start { key } => {
-                self.update_claims_before_start(key, cx);
+                // This may be another child than the one that the input referred to.
+                self.update_reservations(key, cx.node());
                 self.start_child_task(key, cx);
             }
             Output::Cancel { key, shutdown } => {
@@ -111,7 +128,7 @@ impl Supervisor {
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            // A singleton has exited for good. `prepare_for_outputs` has already told the other nodes.
+            // `publish_decisions` has announced it.
             Output::Finished { .. } => {}
             Output::Forget { key } => self.forget_child(key, cx),
             Output::Answer { request_id, answer } => {
@@ -129,9 +146,10 @@ impl Supervisor {
         let supervisor = cx.pid();
         if cause == ExitCause::Intensity {
             self.branch.note_given_up();
-            // The supervisor has exceeded its restart limit. Its parent must not mistake the `Shutdown` for a finish.
+            // The supervisor has exceeded its restart limit. If it is a singleton, its parent would take the reason
+            // `Shutdown` to mean that its work is done, and no standby would take over.
             if let Some(cell) = cx.node().cell_of(supervisor.any()) {
-                report_interrupted(cell.core());
+                report_unfinished(cell.core());
             }
             self.log_giving_up();
         }
@@ -143,42 +161,5 @@ impl Supervisor {
         }
         self.exit_reason = Some(reason.clone());
         cx.stop(reason);
-    }
-
-    /// Stores the spec of a new child, and returns its key.
-    pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
-        let key = self.state.next_key();
-        // If an actor owns this supervisor, its drain covers the children too: together they form a unit.
-        self.share_with_unit(key, &spec, cx);
-        self.records.insert(key, ChildRecord::new(spec, cx.node()));
-        key
-    }
-
-    /// Returns the rules by which the state machine treats a child.
-    pub(super) fn rules_for(&self, spec: &ChildSpec, cx: &Cx<Self>) -> ChildRules {
-        // A child that may start pending is accepted even if its first start fails. An unused pid identifies it until it runs.
-        let pending_pid = if spec.may_start_pending { Some(cx.node().unused_pid()) } else { None };
-        ChildRules { pending_pid, ..spec.rules(self.rules.strategy) }
-    }
-
-    /// The child's id, for logs.
-    pub(super) fn id_of(&self, key: ChildKey) -> Option<&str> {
-        self.records.get(&key).map(|record| record.spec.id.as_str())
-    }
-
-    pub(super) fn is_active(&self, key: ChildKey) -> bool {
-        self.state.children().get(key).is_some_and(|child| child.status.is_active())
-    }
-}
-
-/// Adds an entry about a child to the journal of its supervisor's node.
-pub(super) fn record_in_journal(
-    supervisor: &AnyPid,
-    kind: &'static str,
-    child: &str,
-    why: &dyn fmt::Display,
-) {
-    if let Some(node) = supervisor.home().owner() {
-        node.journal().note((Topic::Children, kind), &child, Some(supervisor), why);
     }
 }

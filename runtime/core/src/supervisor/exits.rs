@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::driver::record_in_journal;
+use super::journal::record_in_journal;
 use super::{Supervisor, owner};
 use crate::actor::context::Cx;
 use crate::diagnostics::problems::Problem;

@@ -105,9 +105,9 @@ fn info(child: &Child, record: &ChildRecord) -> ChildInfo {
             ChildStatus::Starting => ChildState::Starting,
             ChildStatus::Running { .. } => ChildState::Running,
             ChildStatus::Stopping { .. } => ChildState::Stopping,
-            ChildStatus::Exited { .. } | ChildStatus::Retrying | ChildStatus::Waiting { .. } => {
-                ChildState::Restarting
-            }
+            ChildStatus::Exited { .. }
+            | ChildStatus::RestartPending
+            | ChildStatus::Waiting { .. } => ChildState::Restarting,
             ChildStatus::Stopped => ChildState::Stopped,
         },
         pid,

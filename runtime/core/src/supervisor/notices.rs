@@ -35,7 +35,7 @@ pub(crate) fn report_drained(parent: &AnyPid, child: AnyPid) {
 }
 
 /// Tells the parent, if it is a supervisor on this node, that its child's exit does not mean that the child has finished.
-pub(crate) fn report_interrupted(child: &Core) {
+pub(crate) fn report_unfinished(child: &Core) {
     if let Some(parent) = child.parent() {
         tell_before_exit(parent, child.pid(), Info::new(Interrupted(child.pid().clone())));
     }

@@ -1,7 +1,7 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
 use super::child_record::RemoteInstance;
-use super::driver::record_in_journal;
+use super::journal::record_in_journal;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
 use crate::diagnostics::problems::Problem;
@@ -80,7 +80,7 @@ impl Supervisor {
         let supervisor = self.reports.supervisor();
 
         let status = self.state.children().get(key).map(|child| &child.status);
-        if !matches!(status, Some(ChildStatus::Retrying | ChildStatus::Waiting { .. })) {
+        if !matches!(status, Some(ChildStatus::RestartPending | ChildStatus::Waiting { .. })) {
             let verb = if *is_restart { "restart" } else { "start" };
             tracing::warn!(%node, %supervisor, child, %error, "child failed to {verb}");
             return record_in_journal(supervisor, "NotStarted", child, error);

@@ -88,7 +88,7 @@ impl Reports {
     ///
     /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
     /// supervisor finds the event of a start, or the start finds the new value.
-    pub(super) fn wake_on_start_report(&self, is_urgent: bool) {
+    pub(super) fn set_wakes_on_start(&self, is_urgent: bool) {
         self.shared.wakes_on_start_report.store(is_urgent, Ordering::Relaxed);
     }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::child::ChildStart;
 use super::child_record::ChildRecord;
-use super::driver::record_in_journal;
+use super::journal::record_in_journal;
 use super::placement::{Assignment, SessionId, session_with};
 use super::restart_state::Slot;
 use super::{Supervisor, failures, inline};

@@ -32,11 +32,11 @@ pub(super) struct TakenMessages<'a, A: Actor> {
     postponed: Outlined<Box<Postponed>>,
 }
 
-/// What [`TakenMessages::begin_first`] has found.
+/// What [`TakenMessages::try_fast_path`] has found.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum FastPath {
     /// A message whose handler must run next.
-    Ready,
+    MessageInFront,
     /// An empty batch, with no stop request, gate, waiting sender or priority item to attend to.
     Empty,
     /// Anything that the fast path cannot decide.
@@ -50,9 +50,9 @@ pub(super) enum Next<M> {
     /// Handle nothing, because the item was postponed or is no longer wanted.
     Skip,
     /// Wait for the gate.
-    Gate,
-    /// Wait for the mailbox: the batch is empty, or the actor has to stop.
-    Wait,
+    WaitForGate,
+    /// Ask the mailbox, which returns the next batch, or the reason to stop.
+    RefillOrStop,
 }
 
 impl<'a, A: Actor> TakenMessages<'a, A> {
@@ -72,7 +72,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
     /// The message stays in the batch until it is passed to the handler. Returning it would copy it piecewise and then as a
     /// whole, which stalls the processor for longer than a small handler takes.
     #[inline]
-    pub(super) fn begin_first(&mut self, actor: &A, cell: &ActorCell<A>) -> FastPath {
+    pub(super) fn try_fast_path(&mut self, actor: &A, cell: &ActorCell<A>) -> FastPath {
         if self.needs_checks(cell) || self.has_priority_items() {
             return FastPath::Undecided;
         }
@@ -85,20 +85,20 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
 
         cell.mailbox.note_handled();
         cell.activity.begin(A::method_index(message));
-        FastPath::Ready
+        FastPath::MessageInFront
     }
 
     /// Decides what to do when the fast path has begun no handler.
     #[inline]
-    pub(super) fn next_slow(
+    pub(super) fn take_slow_path(
         &mut self,
         fast_path: FastPath,
         actor: &A,
         cell: &ActorCell<A>,
     ) -> Next<A::Message> {
-        // For an empty batch, `begin_next` would only repeat the checks of `begin_first`.
+        // For an empty batch, `begin_next` would only repeat the checks of `try_fast_path`.
         if fast_path == FastPath::Empty {
-            return Next::Wait;
+            return Next::RefillOrStop;
         }
         self.begin_next(actor, cell)
     }
@@ -161,15 +161,15 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
     fn next_checked(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
         self.cx.common.finish_passivation(cell);
         if cell.mailbox.is_stopping() {
-            return Next::Wait;
+            return Next::RefillOrStop;
         }
 
         let next = match self.admission() {
             Admission::Open => self.next_admitted(actor, cell),
-            Admission::Wait => Next::Gate,
+            Admission::Wait => Next::WaitForGate,
             Admission::Exit(reason) => {
                 cell.mailbox.stop(reason);
-                Next::Wait
+                Next::RefillOrStop
             }
         };
 
@@ -237,7 +237,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
     /// Takes the next item of the batch, and postpones it if it is a message whose guard does not hold.
     fn next_from_batch(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
         let item = match self.batch.pop_front() {
-            None => return Next::Wait,
+            None => return Next::RefillOrStop,
             Some(Item::Info(info)) => return self.on_event(info, cell),
             Some(item) => item,
         };

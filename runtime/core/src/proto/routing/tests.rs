@@ -115,7 +115,7 @@ impl World {
                 None => return false,
             },
             Event::Moves if self.open + 1 < INSTANCES => self.open += 1,
-            Event::NoticesMove if self.route.target().is_some_and(|it| *it != self.open) => {
+            Event::NoticesMove if self.route.binding().is_some_and(|it| *it != self.open) => {
                 self.route.unbind();
                 if self.broken == Broken::BindsWhileInFlight {
                     self.route.located(self.open);
@@ -161,7 +161,7 @@ impl World {
     }
 
     fn run_sender(&mut self) -> bool {
-        match (self.sender, self.route.direct().copied()) {
+        match (self.sender, self.route.binding_unless_queueing().copied()) {
             (Sender::Ready, _) if self.next == MESSAGES => return false,
             (Sender::Ready, Some(to)) if self.next == CALL => self.sender = Sender::Admitted(to),
             (Sender::Ready, None) if self.next == CALL => {

@@ -199,7 +199,7 @@ impl State {
                     operation.starts.clear();
                 }
 
-                self.children.set_status(key, ChildStatus::Retrying);
+                self.children.set_status(key, ChildStatus::RestartPending);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));
                 if let Some(pid) = pending_pid {

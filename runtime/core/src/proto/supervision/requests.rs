@@ -131,7 +131,7 @@ impl State {
         let child = self.children.get(key).ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
         match child.status {
             ChildStatus::Stopped => Ok(key),
-            ChildStatus::Retrying | ChildStatus::Waiting { .. } => {
+            ChildStatus::RestartPending | ChildStatus::Waiting { .. } => {
                 Err(ChildError::Restarting(child.label()))
             }
             ChildStatus::Starting

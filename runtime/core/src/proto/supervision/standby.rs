@@ -90,7 +90,7 @@ impl State {
     /// Treats a child that waits to start as if it had finished here.
     pub(super) fn finish_standby(&mut self, key: ChildKey, outbox: &mut Outbox) {
         let Some(child) = self.children.get_mut(key) else { return };
-        if matches!(child.status, ChildStatus::Retrying | ChildStatus::Waiting { .. }) {
+        if matches!(child.status, ChildStatus::RestartPending | ChildStatus::Waiting { .. }) {
             child.standby_attempts = None;
             child.is_drained = false;
             self.retire(key, outbox);

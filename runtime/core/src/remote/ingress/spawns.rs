@@ -10,6 +10,7 @@ use crate::error::SpawnError;
 use crate::links::signal::Signal;
 use crate::node::shutdown::phases::Phase;
 use crate::proto::supervision::Shutdown;
+use crate::remote::answer::WakeBatch;
 use crate::remote::delivery::Cast;
 use crate::remote::wire::{CallRef, SpawnRequest};
 use crate::spawn::Options;
@@ -70,9 +71,20 @@ impl SessionIngress {
         start_encoded(self.source(), &request.type_name, args, spawn_reply);
     }
 
+    /// Tells the local spawner that its actor has started on the other node.
+    pub(super) fn on_spawned(&self, call: CallRef, serial: u64, wakes: &mut WakeBatch<'_>) {
+        let spawner = self.on_spawn_outcome(call, Ok(serial));
+        if spawner.is_some() {
+            wakes.add(spawner);
+        } else {
+            // An actor may already have been woken for this answer.
+            wakes.stop_batching();
+        }
+    }
+
     /// Passes the outcome of a spawn on the other node to the local spawner.
     /// Returns the spawner's waker if it is still to be woken.
-    pub(super) fn on_spawned(
+    pub(super) fn on_spawn_outcome(
         &self,
         call: CallRef,
         outcome: Result<u64, SpawnError>,

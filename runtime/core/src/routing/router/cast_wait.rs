@@ -40,7 +40,7 @@ impl Router {
             match attempt {
                 Attempt::Done(Ok(())) => return Ok(()),
                 Attempt::Done(Err(Unsent::Closed)) => return Err(CastError::NoProc),
-                Attempt::Done(Err(Unsent::Invalid(error))) => return Err(error),
+                Attempt::Done(Err(Unsent::Undeliverable(error))) => return Err(error),
                 Attempt::Done(Err(Unsent::Full | Unsent::QueueFull)) | Attempt::MustQueue => {}
             }
 

@@ -43,8 +43,8 @@ enum Purpose {
 impl Router {
     /// The pid to which a caller may send at once, if there is one.
     pub(in crate::routing) fn pid_now(&self, need: Need) -> Option<Instance> {
-        self.forget_latest_call();
-        let bound = self.lock_current().direct().cloned()?;
+        self.forbid_retry_of_previous_call();
+        let bound = self.lock_and_rebind().binding_unless_queueing().cloned()?;
         if !bound.meets(need) {
             return None;
         }
@@ -112,7 +112,7 @@ impl Router {
     /// Replaces the binding with a newer one, unless the router has changed instances meanwhile.
     fn refresh_binding(&self, newer: Arc<Binding>) {
         let mut route = self.route.lock();
-        if let Some(bound) = route.target_mut()
+        if let Some(bound) = route.binding_mut()
             && bound.location.pid == newer.location.pid
         {
             *bound = newer;
@@ -162,7 +162,7 @@ impl Router {
     /// The current instance, if casts wait for its `init`.
     pub(super) fn starting(&self) -> Option<Arc<Binding>> {
         let route = self.route.lock();
-        let bound = route.target()?;
+        let bound = route.binding()?;
         if bound.is_starting() { Some(Arc::clone(bound)) } else { None }
     }
 
@@ -185,7 +185,7 @@ impl Router {
         if let Mode::Fixed(fixed) = &self.mode {
             return Some(fixed.instance.clone());
         }
-        self.lock_current().target().map(|bound| bound.instance.clone())
+        self.lock_and_rebind().binding().map(|bound| bound.instance.clone())
     }
 
     /// Like [`Router::target`], but locates the instance if necessary.
@@ -205,8 +205,8 @@ impl Router {
     }
 
     fn access(self: &Arc<Self>) -> Access {
-        let mut route = self.lock_current();
-        if let Some(bound) = route.direct() {
+        let mut route = self.lock_and_rebind();
+        if let Some(bound) = route.binding_unless_queueing() {
             return Access::Bound(Arc::clone(bound));
         }
         if route.is_settled(Receipt::is_confirmed) {

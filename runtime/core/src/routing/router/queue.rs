@@ -71,10 +71,10 @@ impl Router {
             return Err(Unsent::QueueFull);
         }
         if self.context.locator.is_gone(&self.key) {
-            return Err(Unsent::Closed);
+            return Err(Unsent::Undeliverable(CastError::NoProc));
         }
 
-        let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
+        let bytes = encoded_len(&self.context, message).map_err(Unsent::Undeliverable)?;
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         Ok(self.metadata(lane, bytes))
     }

@@ -47,9 +47,9 @@ impl Router {
                 if message.actor_type().is_proxy()
                     && let Err(why) = to.check_type(message)
                 {
-                    return Err(Unsent::Invalid(CastError::BadMessage(why)));
+                    return Err(Unsent::Undeliverable(CastError::BadMessage(why)));
                 }
-                Err(Unsent::Invalid(CastError::NoProc))
+                Err(Unsent::Undeliverable(CastError::NoProc))
             }
             Instance::Remote(_) => Err(Unsent::Closed),
         }
@@ -95,7 +95,7 @@ impl Router {
         to: Option<&Instance>,
     ) -> Result<(), Unsent> {
         self.check_type(message.actor_type(), to)
-            .map_err(|why| Unsent::Invalid(CastError::BadMessage(why)))
+            .map_err(|why| Unsent::Undeliverable(CastError::BadMessage(why)))
     }
 }
 
@@ -104,7 +104,7 @@ impl From<CastError> for Unsent {
         match error {
             CastError::Overloaded => Self::Full,
             CastError::NoProc | CastError::NoConnection(_) => Self::Closed,
-            CastError::BadMessage(_) | CastError::TooLarge { .. } => Self::Invalid(error),
+            CastError::BadMessage(_) | CastError::TooLarge { .. } => Self::Undeliverable(error),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a supervisor's claims in step with its state machine. The driver calls this module around each input.
+//! Releases what a supervisor holds on behalf of a child.
 //!
 //! A supervisor has up to three kinds of *claim* for each child:
 //! - A *reservation* holds an address of a child that is running or is going to start. The reservations of an exited
@@ -9,59 +9,14 @@
 //! A singleton has *finished* if it has exited by itself and is not to be restarted, so no standby may take over.
 
 use crate::actor::context::Cx;
-use crate::proto::supervision::{ChildKey, Input, Output};
+use crate::proto::supervision::ChildKey;
 use crate::supervisor::Supervisor;
 use crate::supervisor::child_record::ChildRecord;
 
 impl Supervisor {
-    /// Makes the updates that need the state from before `input`. `child` is the one that the input refers to.
-    pub(super) fn update_claims_before_input(&mut self, child: Option<ChildKey>, input: &Input) {
-        self.inherit_reservations(input);
-        self.note_planned_stop(child, input);
-    }
-
-    /// Updates the claims to match the new state, before the outputs are performed. `child` is the one that the input
-    /// referred to.
-    pub(super) fn update_claims_after_input(
-        &mut self,
-        child: Option<ChildKey>,
-        outbox: &[Output],
-        cx: &Cx<Self>,
-    ) {
-        // The next placement must not count a child that is no longer active.
-        if let Some(key) = child
-            && !self.is_active(key)
-        {
-            self.release_assignment(key);
-        }
-
-        // Announce a finish early, because it is published through the candidacy, which the next step might withdraw.
-        for output in outbox {
-            if let Output::Finished { key } = output {
-                self.announce_finished(*key);
-            }
-        }
-
-        // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
-        // giving up.
-        self.withdraw_candidacy_if_unwanted(child);
-        if let Some(key) = child {
-            self.update_reservations(key, cx.node());
-        }
-    }
-
-    /// Reserves the addresses of a child that is about to start.
-    ///
-    /// `update_claims_after_input` also updates reservations, but for the child that the input referred to. An input may
-    /// start a different child, or refer to none, as when a backoff ends.
-    pub(super) fn update_claims_before_start(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        self.update_reservations(key, cx.node());
-    }
-
-    /// Whether a successful start of this child may update an election, or release inherited reservations.
-    pub(super) fn is_start_relevant_to_claims(&self, key: ChildKey) -> bool {
-        self.affects_election(key)
-            || self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
+    /// Whether a successful start of this child releases inherited reservations.
+    pub(super) fn start_releases_reservations(&self, key: ChildKey) -> bool {
+        self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
     }
 
     /// Releases everything that the supervisor holds for a child that has been removed.

@@ -10,7 +10,12 @@ use crate::supervisor::child::ChildSpec;
 
 impl Supervisor {
     /// Shares a new child's addresses and shutdown time, if the supervisor may be in a unit.
-    pub(super) fn share_with_unit(&self, key: ChildKey, spec: &ChildSpec, cx: &Cx<Self>) {
+    pub(in crate::supervisor) fn share_with_unit(
+        &self,
+        key: ChildKey,
+        spec: &ChildSpec,
+        cx: &Cx<Self>,
+    ) {
         if self.may_be_in_unit {
             self.branch.addresses.add(key, spec, cx.node());
             if let Shutdown::After(time) = spec.shutdown {

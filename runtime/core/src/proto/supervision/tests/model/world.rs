@@ -113,7 +113,7 @@ impl<'a> World<'a> {
                 other @ (ChildStatus::Starting
                 | ChildStatus::Exited { .. }
                 | ChildStatus::Stopping { .. }
-                | ChildStatus::Retrying) => {
+                | ChildStatus::RestartPending) => {
                     panic!("{other:?} and nothing under way\n{:?}\n{}", self.setup, self.log)
                 }
             };
