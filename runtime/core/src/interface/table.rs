@@ -11,7 +11,7 @@ use super::{Implements, Referent};
 use crate::actor::Actor;
 use crate::actor::lifecycle::Core;
 use crate::message::erased::{ActorType, RemoteMethods};
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::evolving::Resolved;
 
 /// One interface of one actor type.
@@ -87,7 +87,7 @@ impl ActorType {
 
     /// Finds the method of a message from another node. It is always inlined, because a `Found` is costly to move.
     #[inline(always)]
-    pub(crate) fn resolve<'a>(&self, cast: Cast<'a>) -> Option<Found<'a>> {
+    pub(crate) fn resolve<'a>(&self, cast: EncodedMessage<'a>) -> Option<Found<'a>> {
         if let Some(among) = (self.remote)()
             && let Some(resolved) = among.resolve(cast)
         {
@@ -97,7 +97,7 @@ impl ActorType {
     }
 
     #[inline(never)]
-    fn resolve_in_interfaces<'a>(&self, cast: Cast<'a>) -> Option<Found<'a>> {
+    fn resolve_in_interfaces<'a>(&self, cast: EncodedMessage<'a>) -> Option<Found<'a>> {
         self.interfaces.iter().find_map(|listed| {
             let among = (listed.proxy.remote)()?;
             Some(Found { among, first: listed.first, resolved: among.resolve(cast)? })

@@ -24,7 +24,7 @@ use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::spawn::Options;
 
 /// A future that resolves when the monitored actor exits or its node is lost. Dropping it cancels the monitor.
@@ -134,18 +134,18 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
         &self,
         _: Source<'_>,
         _: ReceiverKey,
-        _: Cast<'_>,
+        _: EncodedMessage<'_>,
         back: Arc<RemoteCall>,
     ) -> Verdict {
         back.refuse(CallError::NoProc);
         Verdict::Go
     }
 
-    fn deliver_casts(&self, _: Source<'_>, _: ReceiverKey, _: &[Cast<'_>]) -> Verdict {
+    fn deliver_casts(&self, _: Source<'_>, _: ReceiverKey, _: &[EncodedMessage<'_>]) -> Verdict {
         Verdict::Go
     }
 
-    fn deliver_broadcast(&self, _: Source<'_>, _: Cast<'_>) {}
+    fn deliver_broadcast(&self, _: Source<'_>, _: EncodedMessage<'_>) {}
 
     fn push_info(&self, info: Info) {
         match info.downcast::<Down>() {

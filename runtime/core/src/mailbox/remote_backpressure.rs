@@ -9,7 +9,7 @@ use super::waiting_senders::{WaitFor, WaitList};
 use crate::drain::work_tracking::Incoming;
 use crate::message::erased::ActorType;
 use crate::remote::backpressure::ReceiverKey;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::Peer;
 
 /// How many bytes a mailbox accepts from one session after it has told that session to pause. This counts the encoded
@@ -23,7 +23,8 @@ pub(crate) struct Arrival<'a> {
     pub(crate) peer: &'a Arc<Peer>,
     pub(crate) key: ReceiverKey,
     pub(crate) bytes: usize,
-    pub(crate) casts: &'a [Cast<'a>],
+    pub(crate) casts: &'a [EncodedMessage<'a>],
+    pub(crate) is_call: bool,
     pub(crate) actor: &'static ActorType,
 }
 
@@ -106,6 +107,10 @@ impl AnyMailbox {
         state.note_pushed(count);
         state.tell_watches(Incoming::Remote);
         state.pressure.queue_bytes += bytes;
+        if !arrival.is_call && !arrival.actor.is_built_in {
+            let last = state.pushed;
+            state.pressure.remote_casts.note(arrival.peer, count as u64, last, self.handled());
+        }
 
         let mut verdict = Verdict::Go;
         if !has_room {

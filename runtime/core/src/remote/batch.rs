@@ -4,10 +4,11 @@ use bytes::Bytes;
 
 use crate::codec::Check;
 use crate::diagnostics::trace;
+use crate::drain::following::WorkToken;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::{self, Decoding};
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::ingress::{ProtocolViolation, SessionIngress};
 use crate::remote::wire::{self, Header};
 
@@ -58,7 +59,7 @@ const RUN_CASTS_MAX: usize = 256;
 #[derive(Default)]
 struct CastRun<'e> {
     to: u64,
-    casts: Vec<Cast<'e>>,
+    casts: Vec<EncodedMessage<'e>>,
 }
 
 impl Batch<'_> {
@@ -93,7 +94,7 @@ impl Batch<'_> {
                 self.deliver_run(&mut run);
                 run.to = to;
             }
-            run.casts.push(Cast { key: self.session.method(method)?, check, payload });
+            run.casts.push(EncodedMessage { key: self.session.method(method)?, check, payload });
             Ok(())
         });
 
@@ -122,7 +123,7 @@ impl Batch<'_> {
         match wire::split_frequent(envelope) {
             Some((Header::Call { to, method, call, deadline_ms }, payload)) => {
                 self.wakes.stop_batching();
-                let cast = Cast { key: self.session.method(method)?, check, payload };
+                let cast = EncodedMessage { key: self.session.method(method)?, check, payload };
                 self.session.on_call(to, cast, call, deadline_ms);
             }
             Some((Header::Reply { call }, reply)) if check.0.is_empty() => {
@@ -136,6 +137,29 @@ impl Batch<'_> {
     #[inline(never)]
     fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
+        let Header::Followed { call, is_cast_to_pid } = header else {
+            return self.dispatch(header, check, tail);
+        };
+
+        let (check, envelope) = Check::split(tail);
+        let (header, tail) = split(envelope)?;
+        if !header.has_trace() && header.context().is_none() {
+            return Err(ProtocolViolation(
+                "received a request to follow a message that does not invoke a method".to_owned(),
+            ));
+        }
+
+        let token = self.session.source().from.accept_token(call, is_cast_to_pid);
+        WorkToken::sync_scope(Some(token), || self.dispatch(header, check, tail))
+    }
+
+    #[inline]
+    fn dispatch(
+        &mut self,
+        header: Header,
+        check: Check<'_>,
+        tail: &[u8],
+    ) -> Result<(), ProtocolViolation> {
         let is_answer = matches!(
             header,
             Header::Reply { .. } | Header::ReplyError { .. } | Header::Spawned { .. }

@@ -26,7 +26,7 @@ pub(crate) const NO_SUCH_METHOD: &str =
 
 /// An encoded message: its method and its arguments.
 #[derive(Clone, Copy)]
-pub(crate) struct Cast<'a> {
+pub(crate) struct EncodedMessage<'a> {
     pub(crate) key: MethodKey,
     /// The method's schema check. It is empty if the sender has already compared it with this node's greeting.
     pub(crate) check: Check<'a>,
@@ -36,7 +36,7 @@ pub(crate) struct Cast<'a> {
 /// Encoded messages from one peer to one actor.
 pub(crate) struct Delivery<'a> {
     source: Source<'a>,
-    casts: &'a [Cast<'a>],
+    casts: &'a [EncodedMessage<'a>],
     /// Set if the only message is a call.
     back: Option<RemoteReply>,
     /// The receiver that the peer is told to pause if the mailbox is full. Without one, the overflow policy applies.
@@ -51,9 +51,10 @@ type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcar
 impl<A: Actor> ActorCell<A> {
     /// Decodes the messages of `delivery`, and appends them to the mailbox.
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
+        let is_call = delivery.back.is_some();
         let mut messages = Arrived::with_capacity(delivery.casts.len());
         let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
-            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.baggage()));
             Ok(())
         });
 
@@ -73,6 +74,7 @@ impl<A: Actor> ActorCell<A> {
             key,
             bytes,
             casts: delivery.casts,
+            is_call,
             actor: ActorType::of::<A>(),
         };
         let verdict = self.mailbox.push_arrived(&mut messages, &arrival);
@@ -112,7 +114,7 @@ impl dyn ActorRecord {
         &self,
         source: Source<'_>,
         to: Option<ReceiverKey>,
-        casts: &[Cast<'_>],
+        casts: &[EncodedMessage<'_>],
     ) -> Verdict {
         let paused = if self.drops_messages() { None } else { to };
         let on_refused = &mut |error| self.note_refused(source, &error);
@@ -131,7 +133,7 @@ impl dyn ActorRecord {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        call: Cast<'_>,
+        call: EncodedMessage<'_>,
         back: &Arc<RemoteCall>,
     ) -> Verdict {
         match self.take_one(source, to, call, Some(RemoteReply { call: Arc::clone(back) })) {
@@ -151,7 +153,7 @@ impl dyn ActorRecord {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        cast: Cast<'_>,
+        cast: EncodedMessage<'_>,
     ) -> Option<Verdict> {
         let error = match self.take_one(source, to, cast, None) {
             Ok(verdict) => return Some(verdict),
@@ -176,7 +178,7 @@ impl dyn ActorRecord {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        cast: Cast<'_>,
+        cast: EncodedMessage<'_>,
         back: Option<RemoteReply>,
     ) -> Result<Verdict, CallError> {
         let paused = if self.drops_messages() { None } else { Some(to) };
@@ -218,7 +220,7 @@ pub(crate) fn decode_cast(
     actor: &ActorType,
     node: &Node,
     from: &Arc<Peer>,
-    cast: Cast<'_>,
+    cast: EncodedMessage<'_>,
 ) -> Result<Box<dyn AnyMessage>, CallError> {
     let mut message = None;
     let keep: Decode<'_> = &mut |method, payload, _| {
@@ -232,7 +234,7 @@ pub(crate) fn decode_cast(
 #[inline]
 fn decode(
     actor: &ActorType,
-    cast: Cast<'_>,
+    cast: EncodedMessage<'_>,
     back: Option<RemoteReply>,
     keep: Decode<'_>,
 ) -> Result<(), CallError> {

@@ -20,7 +20,7 @@ use crate::message::erased::{AnyMessage, RemoteMethods};
 use crate::node::Node;
 use crate::node::types::PeerSchemas;
 use crate::remote::decoding::decoding_peer;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::wire::{self, Header};
 
@@ -78,7 +78,7 @@ impl Reader<'_> {
 impl RemoteMethods {
     /// Finds the method of a message, whichever of the two builds has sent it.
     #[inline]
-    pub(crate) fn resolve<'a>(&self, cast: Cast<'a>) -> Option<Resolved<'a>> {
+    pub(crate) fn resolve<'a>(&self, cast: EncodedMessage<'a>) -> Option<Resolved<'a>> {
         match self.index_of(cast) {
             Some(index) => {
                 Some(Resolved { index, encoding: Encoding::Declared, arguments: cast.payload })
@@ -88,7 +88,7 @@ impl RemoteMethods {
     }
 
     #[inline]
-    fn index_of(&self, Cast { key, check, .. }: Cast<'_>) -> Option<usize> {
+    fn index_of(&self, EncodedMessage { key, check, .. }: EncodedMessage<'_>) -> Option<usize> {
         let index = (self.methods)().iter().position(|method| method.key == key)?;
         let agrees =
             check.0.is_empty() || check.agrees_with(Checks::method((self.checks)(), index));
@@ -96,7 +96,7 @@ impl RemoteMethods {
     }
 
     #[cold]
-    fn resolve_from_other_build<'a>(&self, cast: Cast<'a>) -> Option<Resolved<'a>> {
+    fn resolve_from_other_build<'a>(&self, cast: EncodedMessage<'a>) -> Option<Resolved<'a>> {
         let matches = |own: &Positional| own.key == cast.key && own.check().agrees_with(cast.check);
         let mut positional = Checks::positional((self.checks)()).iter();
         if let Some(index) = positional.position(matches) {
@@ -142,10 +142,10 @@ pub(super) fn append_copy(
     by_name::append_copy(&Vec::from(copy), out)
 }
 
-fn find_copy(named: &[u8]) -> Option<Cast<'_>> {
+fn find_copy(named: &[u8]) -> Option<EncodedMessage<'_>> {
     let mut payload = by_name::find_copy(named)?;
     let (key, check): (MethodKey, &[u8]) = codec::take_fixed(&mut payload).ok()?;
-    Some(Cast { key, check: Check(check), payload })
+    Some(EncodedMessage { key, check: Check(check), payload })
 }
 
 /// Rebuilds a message that was encoded before the peer's greeting was known from its copy, if the peer lists only the

@@ -31,7 +31,7 @@ use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
 use crate::routing::returns::ReturnAddress;
@@ -74,21 +74,21 @@ impl SessionIngress {
         }
 
         match header {
-            // Messages for actors. A `Cast` holds a method and its arguments, so it is also the body of a call.
+            // Messages for actors.
             Header::Cast { to, method } => {
-                let cast = [Cast { key: self.method(method)?, check, payload }];
+                let cast = [EncodedMessage { key: self.method(method)?, check, payload }];
                 self.on_casts(ReceiverKey::of_actor(to), self.node.cell(to).as_ref(), &cast);
             }
             Header::CastNamed { to, method } => {
-                let cast = [Cast { key: self.method(method)?, check, payload }];
+                let cast = [EncodedMessage { key: self.method(method)?, check, payload }];
                 self.on_casts(ReceiverKey::of_name(&to), self.named(&to).as_ref(), &cast);
             }
             Header::Call { to, method, call, deadline_ms } => {
-                let body = Cast { key: self.method(method)?, check, payload };
+                let body = EncodedMessage { key: self.method(method)?, check, payload };
                 self.on_call(to, body, call, deadline_ms);
             }
             Header::RoutedCast { to, method, back } => {
-                let cast = Cast { key: self.method(method)?, check, payload };
+                let cast = EncodedMessage { key: self.method(method)?, check, payload };
                 self.on_routed_cast(to, cast, back);
             }
             Header::Returned { back, method } => {
@@ -124,6 +124,7 @@ impl SessionIngress {
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
             Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
+            Header::AwaitCasts { call } => self.peer.on_await_casts(&self.node, call),
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
@@ -159,7 +160,10 @@ impl SessionIngress {
             | Header::Down { .. } => self.on_signal(header),
 
             // Prefixes of other headers. The caller has already removed those that are well formed.
-            Header::Traced(_) | Header::TracedWide(_) | Header::TracedFlagged { .. } => {}
+            Header::Traced(_)
+            | Header::TracedWide(_)
+            | Header::TracedFlagged { .. }
+            | Header::Followed { .. } => {}
             Header::Checked => return Err(missing_fingerprint()),
         }
         Ok(())
@@ -178,7 +182,7 @@ impl SessionIngress {
         &self,
         to: ReceiverKey,
         cell: Option<&Arc<dyn AnyCell>>,
-        casts: &[Cast<'_>],
+        casts: &[EncodedMessage<'_>],
     ) {
         let Some(cell) = cell else { return self.report_casts_without_actor(to, casts) };
 
@@ -187,9 +191,9 @@ impl SessionIngress {
         self.peer.on_verdict(&self.node, &**cell, verdict);
     }
 
-    fn report_casts_without_actor(&self, to: ReceiverKey, casts: &[Cast<'_>]) {
+    fn report_casts_without_actor(&self, to: ReceiverKey, casts: &[EncodedMessage<'_>]) {
         for same_method in casts.chunk_by(|one, next| one.key == next.key) {
-            if let Some(Cast { key, .. }) = same_method.first() {
+            if let Some(EncodedMessage { key, .. }) = same_method.first() {
                 self.peer.report_casts_without_actor(&self.node, *key, same_method.len() as u64);
             }
         }
@@ -198,7 +202,13 @@ impl SessionIngress {
 
     /// Delivers a call, and applies backpressure to the peer if needed. Refuses the call if the actor is gone or takes no calls.
     #[inline]
-    pub(super) fn on_call(&self, to: u64, body: Cast<'_>, call: CallRef, deadline_ms: u32) {
+    pub(super) fn on_call(
+        &self,
+        to: u64,
+        body: EncodedMessage<'_>,
+        call: CallRef,
+        deadline_ms: u32,
+    ) {
         let cell = match self.node.cell(to) {
             Some(cell) if self.node.accepts_calls(&cell) => cell,
             Some(_) | None => return self.node.refuse_call(&self.peer, to, call),
@@ -211,7 +221,7 @@ impl SessionIngress {
     }
 
     /// Delivers a cast that was sent through a `Ref`, or returns it to its sender if the actor cannot take it.
-    fn on_routed_cast(&self, to: u64, cast: Cast<'_>, back: ReturnAddress) {
+    fn on_routed_cast(&self, to: u64, cast: EncodedMessage<'_>, back: ReturnAddress) {
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
             && let Some(verdict) =

@@ -11,7 +11,7 @@ use super::router::{Instance, Router};
 use crate::actor::Actor;
 use crate::message::erased::ActorType;
 use crate::pid::Pid;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 
 /// The types whose messages the shared routers of a namespace may hold. Each interface comes before its implementers.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl SharedTypes {
     }
 
     /// Returns the type that declares the method of a returned cast.
-    pub(super) fn declaring(&self, cast: Cast<'_>) -> Option<&'static ActorType> {
+    pub(super) fn declaring(&self, cast: EncodedMessage<'_>) -> Option<&'static ActorType> {
         let types = self.0.lock().clone();
         types.into_iter().find(|actor| actor.resolve(cast).is_some())
     }

@@ -22,7 +22,7 @@ use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::Peer;
 use crate::remote::pending_requests::{ReplySlot, SlotGuard};
 use crate::remote::wire::{Header, SpawnRequest};
@@ -111,7 +111,7 @@ async fn spawn_encoded(
 pub(crate) fn start_encoded(
     source: Source<'_>,
     type_name: &str,
-    args: Cast<'_>,
+    args: EncodedMessage<'_>,
     spawn_reply: SpawnReply,
 ) {
     let node = source.node;
@@ -146,7 +146,7 @@ pub(crate) async fn spawn_encoded_on(
             return spawn_encoded(node, on, args, options, &mut guard).await;
         }
         let (spawn_reply, answer) = SpawnReply::with_channel(options);
-        let encoded = Cast { key: args.key, check: args.check, payload: &args.bytes };
+        let encoded = EncodedMessage { key: args.key, check: args.check, payload: &args.bytes };
         start_encoded(Source { node, from }, &args.type_name, encoded, spawn_reply);
         answer.await.unwrap_or(Err(SpawnError::ShuttingDown)).map(PendingChild::claim)
     };

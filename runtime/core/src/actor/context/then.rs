@@ -15,6 +15,7 @@ use crate::actor::tasks::{TaskDone, TaskRef};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace::CapturedTrace;
 use crate::drain::PendingReplies;
+use crate::drain::following::WorkToken;
 use crate::drain::work_tracking::Incoming;
 use crate::hosting::handoff::Busy;
 use crate::panics::caught;
@@ -30,6 +31,7 @@ pub(crate) struct Continuation {
     resume: Box<Resume>,
     owner: Arc<dyn AnyCell>,
     trace: CapturedTrace,
+    token: Option<WorkToken>,
     /// Makes a drain wait until the closure has run, or was cancelled.
     _pending: Arc<PendingReplies>,
     /// Does the same for a passivation.
@@ -71,6 +73,7 @@ impl<A: Actor> Cx<A> {
         }
 
         let owner: Arc<dyn AnyCell> = self.cell();
+        let token = WorkToken::current(owner.core().pid().home());
         let common = &self.common;
         let tasks = &common.started().tasks;
         let shared = Arc::clone(tasks.continuations());
@@ -79,7 +82,7 @@ impl<A: Actor> Cx<A> {
         tasks.start_as(task, &common.node, Arc::clone(&owner), async move {
             // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
             let output = {
-                let work = pin!(run_for(Arc::clone(&owner), work));
+                let work = pin!(WorkToken::scope(token.clone(), run_for(Arc::clone(&owner), work)));
                 shared.until_expired(work).await
             };
 
@@ -88,6 +91,7 @@ impl<A: Actor> Cx<A> {
                     resume: erase(resume, output),
                     owner,
                     trace: CapturedTrace::current(),
+                    token,
                     _pending: pending,
                     _busy: busy,
                 };
@@ -153,7 +157,9 @@ impl Continuation {
 
     fn resume(self, actor: &mut dyn Any, cx: &mut dyn Any) -> Result<()> {
         let _entered = self.trace.enter();
-        OWNER.sync_scope(self.owner, || (self.resume)(actor, cx))
+        WorkToken::sync_scope(self.token, || {
+            OWNER.sync_scope(self.owner, || (self.resume)(actor, cx))
+        })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::links::signal::Signal;
 use crate::node::shutdown::phases::Phase;
 use crate::proto::supervision::Shutdown;
 use crate::remote::answer::WakeBatch;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::wire::{CallRef, SpawnRequest};
 use crate::spawn::Options;
 use crate::spawn::encoded::start_encoded;
@@ -67,7 +67,7 @@ impl SessionIngress {
             return spawn_reply.fail(SpawnError::Overloaded);
         }
 
-        let args = Cast { key: request.args, check, payload: args };
+        let args = EncodedMessage { key: request.args, check, payload: args };
         start_encoded(self.source(), &request.type_name, args, spawn_reply);
     }
 
