@@ -98,7 +98,7 @@ impl SessionIngress {
             // Replies, and calls in progress.
             Header::Reply { call } => wakes.add(self.on_answer(call, Ok(payload))),
             Header::ReplyError { call, error } => {
-                wakes.add(self.on_answer(call, Err(error.into())))
+                wakes.add(self.on_answer(call, Err(error.into())));
             }
             Header::HandlerError { call, error } => {
                 wakes.add(self.on_answer(call, Err(Failed::by_handler(error))));
@@ -118,7 +118,7 @@ impl SessionIngress {
             }
             Header::Spawned { call, serial } => self.on_spawned(call, serial, wakes),
             Header::SpawnFailed { call, error } => {
-                wakes.add(self.on_spawn_outcome(call, Err(error)))
+                wakes.add(self.on_spawn_outcome(call, Err(error)));
             }
 
             // Supervision across nodes.
