@@ -24,7 +24,7 @@ use crate::proto::links::Effect;
 use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::limits::too_many_bonds;
 use crate::remote::peer::Peer;
 
@@ -37,16 +37,26 @@ pub(crate) trait AnyCell: Any + Send + Sync + fmt::Debug {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        cast: Cast<'_>,
+        cast: EncodedMessage<'_>,
         back: Arc<RemoteCall>,
     ) -> Verdict;
 
     /// Decodes and enqueues casts from another node, in order. Casts that do not decode are counted and
     /// dropped.
-    fn deliver_casts(&self, source: Source<'_>, to: ReceiverKey, casts: &[Cast<'_>]) -> Verdict;
+    fn deliver_casts(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        casts: &[EncodedMessage<'_>],
+    ) -> Verdict;
 
     /// Like [`AnyCell::deliver_casts`] for one cast, but returns `None` if the mailbox is closed.
-    fn deliver_returnable(&self, _: Source<'_>, _: ReceiverKey, _: Cast<'_>) -> Option<Verdict> {
+    fn deliver_returnable(
+        &self,
+        _: Source<'_>,
+        _: ReceiverKey,
+        _: EncodedMessage<'_>,
+    ) -> Option<Verdict> {
         None
     }
 
@@ -58,7 +68,7 @@ pub(crate) trait AnyCell: Any + Send + Sync + fmt::Debug {
 
     /// Decodes and enqueues a cast that is addressed to many actors on this node. If the cast does not decode or the
     /// mailbox is full, the cast is counted and dropped.
-    fn deliver_broadcast(&self, source: Source<'_>, cast: Cast<'_>);
+    fn deliver_broadcast(&self, source: Source<'_>, cast: EncodedMessage<'_>);
 
     fn push_info(&self, info: Info);
 
@@ -191,7 +201,7 @@ impl dyn AnyCell {
             Effect::Nothing => {}
             Effect::Ends(reason) => {
                 if reason == ExitReason::Shutdown {
-                    crate::supervisor::report_interrupted(self.core());
+                    crate::supervisor::report_unfinished(self.core());
                 }
                 self.core().kill(reason);
             }

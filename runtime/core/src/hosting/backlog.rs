@@ -45,7 +45,7 @@ use crate::message::erased::{AnyItem, AnyMessage};
 use crate::node::Node;
 use crate::panics::discard;
 use crate::reason::ExitReason;
-use crate::remote::delivery::{Cast, decode_cast};
+use crate::remote::delivery::{EncodedMessage, decode_cast};
 use crate::remote::evolving::Reader;
 use crate::remote::peer::Peer;
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
@@ -305,7 +305,11 @@ pub(crate) fn inherit(
     for entry in chunk.entries() {
         let damaged = || CallError::BadMessage("the backlog is damaged".to_owned());
         let decoded = entry.as_ref().ok_or_else(damaged).and_then(|entry| {
-            let cast = Cast { key: entry.key, check: Check(entry.check), payload: entry.payload };
+            let cast = EncodedMessage {
+                key: entry.key,
+                check: Check(entry.check),
+                payload: entry.payload,
+            };
             decode_cast(cell.actor_type(), node, &unknown, cast)
         });
         match decoded {

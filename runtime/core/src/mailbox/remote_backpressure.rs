@@ -9,7 +9,7 @@ use super::waiting_senders::{WaitFor, WaitList};
 use crate::drain::work_tracking::Incoming;
 use crate::message::erased::ActorType;
 use crate::remote::backpressure::ReceiverKey;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::Peer;
 
 /// How many bytes a mailbox accepts from one session after it has told that session to pause. This counts the encoded
@@ -23,7 +23,7 @@ pub(crate) struct Arrival<'a> {
     pub(crate) peer: &'a Arc<Peer>,
     pub(crate) key: ReceiverKey,
     pub(crate) bytes: usize,
-    pub(crate) casts: &'a [Cast<'a>],
+    pub(crate) casts: &'a [EncodedMessage<'a>],
     pub(crate) is_call: bool,
     pub(crate) actor: &'static ActorType,
 }

@@ -8,7 +8,7 @@ use crate::drain::following::WorkToken;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::{self, Decoding};
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::ingress::{ProtocolViolation, SessionIngress};
 use crate::remote::wire::{self, Header};
 
@@ -59,7 +59,7 @@ const RUN_CASTS_MAX: usize = 256;
 #[derive(Default)]
 struct CastRun<'e> {
     to: u64,
-    casts: Vec<Cast<'e>>,
+    casts: Vec<EncodedMessage<'e>>,
 }
 
 impl Batch<'_> {
@@ -94,7 +94,7 @@ impl Batch<'_> {
                 self.deliver_run(&mut run);
                 run.to = to;
             }
-            run.casts.push(Cast { key: self.session.method(method)?, check, payload });
+            run.casts.push(EncodedMessage { key: self.session.method(method)?, check, payload });
             Ok(())
         });
 
@@ -123,11 +123,11 @@ impl Batch<'_> {
         match wire::split_frequent(envelope) {
             Some((Header::Call { to, method, call, deadline_ms }, payload)) => {
                 self.wakes.stop_batching();
-                let cast = Cast { key: self.session.method(method)?, check, payload };
+                let cast = EncodedMessage { key: self.session.method(method)?, check, payload };
                 self.session.on_call(to, cast, call, deadline_ms);
             }
             Some((Header::Reply { call }, reply)) if check.0.is_empty() => {
-                self.wakes.add(self.session.answer(call, Ok(reply)));
+                self.wakes.add(self.session.on_answer(call, Ok(reply)));
             }
             Some(_) | None => self.deliver_one(check, envelope)?,
         }

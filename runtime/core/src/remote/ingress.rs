@@ -5,6 +5,7 @@
 //! go to the waiting caller, and the other kinds go to the modules that implement them.
 
 mod opening;
+mod session_events;
 mod signals;
 mod spawns;
 
@@ -24,13 +25,13 @@ use crate::function::error::RunError;
 use crate::function::registered;
 use crate::node::Node;
 use crate::pid::AnyPid;
-use crate::reason::{DownReason, ExitReason};
+use crate::reason::ExitReason;
 use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
 use crate::routing::returns::ReturnAddress;
@@ -38,7 +39,7 @@ use crate::supervisor::report_drained;
 pub use opening::Ingress;
 
 /// The error for an envelope or a greeting that cannot be decoded. The session that it arrived on must be closed with
-/// [`DownReason::ProtocolError`]. Nothing else is affected.
+/// [`DownReason::ProtocolError`](crate::DownReason::ProtocolError). Nothing else is affected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProtocolViolation(pub String);
@@ -55,40 +56,6 @@ pub struct SessionIngress {
 }
 
 impl SessionIngress {
-    /// Whether this node needs the session, or has used it since the last call of this method: see [`Node::hold`]. Call
-    /// it after the outlet has stopped accepting envelopes, and before the two sides agree to close the session with
-    /// [`DownReason::Idle`].
-    #[must_use]
-    pub fn is_needed(&self) -> bool {
-        self.peer.is_needed(&self.node)
-    }
-
-    /// Reports that the outlet accepts envelopes again, after it refused some with
-    /// [`OutletError::Idle`](crate::OutletError::Idle). The buffered envelopes have been sent when this returns.
-    pub fn resumed(&self) {
-        self.peer.resumed();
-    }
-
-    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::OutletError::Busy).
-    #[doc(hidden)]
-    pub fn fill(&self, lane: u8) {
-        self.peer.change_route(|route| route.fill(lane));
-
-        // A shutdown waits for the queue to shrink.
-        if self.node.is_leaving() {
-            self.node.state_waiters().wake();
-        }
-    }
-
-    /// Reports that the session has closed. Call it after the last `deliver`. Everything that depended on the session
-    /// fails, and subscribers see `NodeDown`. Only the first call has an effect.
-    pub fn down(&self, reason: DownReason) {
-        let was_open = std::mem::take(&mut *self.is_open.lock());
-        if was_open {
-            self.node.session_down(&self.peer, self.hidden, reason);
-        }
-    }
-
     /// Dispatches an envelope of any kind.
     ///
     /// `check` is the sender's fingerprint of a method's types, which detects incompatible builds. `wakes` collects the callers
@@ -107,21 +74,21 @@ impl SessionIngress {
         }
 
         match header {
-            // Messages for actors. A `Cast` holds a method and its arguments, so it is also the body of a call.
+            // Messages for actors.
             Header::Cast { to, method } => {
-                let cast = [Cast { key: self.method(method)?, check, payload }];
+                let cast = [EncodedMessage { key: self.method(method)?, check, payload }];
                 self.on_casts(ReceiverKey::of_actor(to), self.node.cell(to).as_ref(), &cast);
             }
             Header::CastNamed { to, method } => {
-                let cast = [Cast { key: self.method(method)?, check, payload }];
+                let cast = [EncodedMessage { key: self.method(method)?, check, payload }];
                 self.on_casts(ReceiverKey::of_name(&to), self.named(&to).as_ref(), &cast);
             }
             Header::Call { to, method, call, deadline_ms } => {
-                let body = Cast { key: self.method(method)?, check, payload };
+                let body = EncodedMessage { key: self.method(method)?, check, payload };
                 self.on_call(to, body, call, deadline_ms);
             }
             Header::RoutedCast { to, method, back } => {
-                let cast = Cast { key: self.method(method)?, check, payload };
+                let cast = EncodedMessage { key: self.method(method)?, check, payload };
                 self.on_routed_cast(to, cast, back);
             }
             Header::Returned { back, method } => {
@@ -129,10 +96,12 @@ impl SessionIngress {
             }
 
             // Replies, and calls in progress.
-            Header::Reply { call } => wakes.add(self.answer(call, Ok(payload))),
-            Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
+            Header::Reply { call } => wakes.add(self.on_answer(call, Ok(payload))),
+            Header::ReplyError { call, error } => {
+                wakes.add(self.on_answer(call, Err(error.into())));
+            }
             Header::HandlerError { call, error } => {
-                wakes.add(self.answer(call, Err(Failed::by_handler(error))));
+                wakes.add(self.on_answer(call, Err(Failed::by_handler(error))));
             }
             Header::Cancel { call } => self.on_cancel(call),
             Header::Pull { stream, call } => self.on_pull(stream, call),
@@ -147,12 +116,10 @@ impl SessionIngress {
             Header::SpawnChild(request, shutdown) => {
                 self.on_spawn(*request, Some(shutdown), check, payload);
             }
-            Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
-                // An actor may have been woken for this answer, so stop batching wake-ups.
-                None => wakes.stop_batching(),
-                spawner => wakes.add(spawner),
-            },
-            Header::SpawnFailed { call, error } => wakes.add(self.on_spawned(call, Err(error))),
+            Header::Spawned { call, serial } => self.on_spawned(call, serial, wakes),
+            Header::SpawnFailed { call, error } => {
+                wakes.add(self.on_spawn_outcome(call, Err(error)));
+            }
 
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
@@ -215,7 +182,7 @@ impl SessionIngress {
         &self,
         to: ReceiverKey,
         cell: Option<&Arc<dyn AnyCell>>,
-        casts: &[Cast<'_>],
+        casts: &[EncodedMessage<'_>],
     ) {
         let Some(cell) = cell else { return self.report_casts_without_actor(to, casts) };
 
@@ -224,9 +191,9 @@ impl SessionIngress {
         self.peer.on_verdict(&self.node, &**cell, verdict);
     }
 
-    fn report_casts_without_actor(&self, to: ReceiverKey, casts: &[Cast<'_>]) {
+    fn report_casts_without_actor(&self, to: ReceiverKey, casts: &[EncodedMessage<'_>]) {
         for same_method in casts.chunk_by(|one, next| one.key == next.key) {
-            if let Some(Cast { key, .. }) = same_method.first() {
+            if let Some(EncodedMessage { key, .. }) = same_method.first() {
                 self.peer.report_casts_without_actor(&self.node, *key, same_method.len() as u64);
             }
         }
@@ -235,7 +202,13 @@ impl SessionIngress {
 
     /// Delivers a call, and applies backpressure to the peer if needed. Refuses the call if the actor is gone or takes no calls.
     #[inline]
-    pub(super) fn on_call(&self, to: u64, body: Cast<'_>, call: CallRef, deadline_ms: u32) {
+    pub(super) fn on_call(
+        &self,
+        to: u64,
+        body: EncodedMessage<'_>,
+        call: CallRef,
+        deadline_ms: u32,
+    ) {
         let cell = match self.node.cell(to) {
             Some(cell) if self.node.accepts_calls(&cell) => cell,
             Some(_) | None => return self.node.refuse_call(&self.peer, to, call),
@@ -248,7 +221,7 @@ impl SessionIngress {
     }
 
     /// Delivers a cast that was sent through a `Ref`, or returns it to its sender if the actor cannot take it.
-    fn on_routed_cast(&self, to: u64, cast: Cast<'_>, back: ReturnAddress) {
+    fn on_routed_cast(&self, to: u64, cast: EncodedMessage<'_>, back: ReturnAddress) {
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
             && let Some(verdict) =
@@ -262,7 +235,7 @@ impl SessionIngress {
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
     #[inline]
-    pub(super) fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
+    pub(super) fn on_answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
         let Some(slot) = self.peer.take_slot(call) else {
             // The caller has given up. The late reply may have opened a stream, which must not wait for a reader.
             if answer.is_ok() {

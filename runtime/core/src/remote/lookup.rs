@@ -22,7 +22,7 @@ use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::carrier::Urgency;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::evolving::{Reader, append_copy};
 use crate::remote::pending_requests::ReplySlot;
 use crate::remote::reserved_refs::Detector;
@@ -225,6 +225,7 @@ impl Node {
     ) -> bool {
         let cell = self.cell_of(pid);
         let source = Source { node: self, from: pid.home() };
-        cell.map(|cell| cell.deliver_broadcast(source, Cast { key, check, payload })).is_some()
+        cell.map(|cell| cell.deliver_broadcast(source, EncodedMessage { key, check, payload }))
+            .is_some()
     }
 }

@@ -23,7 +23,7 @@ use crate::pid::{AnyPid, Pid};
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::evolving::Reader;
 use crate::remote::reserved_refs::Detector;
 use crate::remote::route::copied;
@@ -73,7 +73,8 @@ impl RelayedCall {
         let Some(back) = reply.transfer(Arc::clone(&cell)) else { return };
         let peer = Arc::clone(back.peer());
         let to = ReceiverKey::of_actor(to.serial());
-        let cast = Cast { key: self.method, check: Check(&self.check), payload: &self.payload };
+        let cast =
+            EncodedMessage { key: self.method, check: Check(&self.check), payload: &self.payload };
         let verdict = cell.deliver_call(Source { node, from: &peer }, to, cast, back);
         peer.on_verdict(node, &*cell, verdict);
     }

@@ -27,7 +27,7 @@ use crate::node::Node;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::Cast;
+use crate::remote::delivery::EncodedMessage;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::pending_requests::ReplySlot;
 use crate::remote::route::copied;
@@ -218,7 +218,12 @@ impl Peer {
 
 /// The actor's side.
 impl Peer {
-    pub(crate) fn return_cast(self: &Arc<Self>, node: &Node, back: ReturnAddress, cast: Cast<'_>) {
+    pub(crate) fn return_cast(
+        self: &Arc<Self>,
+        node: &Node,
+        back: ReturnAddress,
+        cast: EncodedMessage<'_>,
+    ) {
         let header = Header::Returned { back, method: cast.key };
         if self.answer(LaneKey::RETURNS, &header, &mut copied(cast.payload)).is_err() {
             self.report_casts_without_actor(node, cast.key, 1);

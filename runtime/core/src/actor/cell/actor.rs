@@ -27,7 +27,7 @@ use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::decoding::Source;
-use crate::remote::delivery::{Cast, Delivery};
+use crate::remote::delivery::{Delivery, EncodedMessage};
 use crate::remote::peer::Peer;
 use crate::spawn::Options;
 
@@ -435,13 +435,18 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        cast: Cast<'_>,
+        cast: EncodedMessage<'_>,
         back: Arc<RemoteCall>,
     ) -> Verdict {
         self.any().take_call(source, to, cast, &back)
     }
 
-    fn deliver_casts(&self, source: Source<'_>, to: ReceiverKey, casts: &[Cast<'_>]) -> Verdict {
+    fn deliver_casts(
+        &self,
+        source: Source<'_>,
+        to: ReceiverKey,
+        casts: &[EncodedMessage<'_>],
+    ) -> Verdict {
         self.any().take_casts(source, Some(to), casts)
     }
 
@@ -449,7 +454,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        cast: Cast<'_>,
+        cast: EncodedMessage<'_>,
     ) -> Option<Verdict> {
         self.any().take_returnable(source, to, cast)
     }
@@ -462,7 +467,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         self.mailbox.tell_pause(peer, key, true);
     }
 
-    fn deliver_broadcast(&self, source: Source<'_>, cast: Cast<'_>) {
+    fn deliver_broadcast(&self, source: Source<'_>, cast: EncodedMessage<'_>) {
         self.any().take_casts(source, None, &[cast]);
     }
 

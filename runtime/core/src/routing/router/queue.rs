@@ -11,7 +11,7 @@ use crate::message::erased::AnyMessage;
 use crate::panics::discard;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
-use crate::remote::delivery::{Cast, decode_cast};
+use crate::remote::delivery::{EncodedMessage, decode_cast};
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
 use crate::routing::address::{Context, Space};
@@ -73,10 +73,10 @@ impl Router {
             return Err(Unsent::QueueFull);
         }
         if self.context.locator.is_gone(&self.key) {
-            return Err(Unsent::Closed);
+            return Err(Unsent::Undeliverable(CastError::NoProc));
         }
 
-        let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
+        let bytes = encoded_len(&self.context, message).map_err(Unsent::Undeliverable)?;
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         Ok(self.metadata(lane, bytes))
     }
@@ -121,7 +121,7 @@ impl Router {
         payload: &[u8],
     ) {
         let node = &self.context.node;
-        let cast = Cast { key, check: Check::default(), payload };
+        let cast = EncodedMessage { key, check: Check::default(), payload };
         let declaring = self.context.shared_by.as_ref().and_then(|types| types.declaring(cast));
         let actor = declaring.unwrap_or(self.context.actor);
         let message = match decode_cast(actor, node, node.own_peer(), cast) {
