@@ -44,6 +44,13 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         true
     }
 
+    /// Returns the attachment that cancels the jobs of a queue whose encoded keys begin with `key_prefix`. With it, `clear_state`
+    /// cancels reminders even on a node without `jobs_in`. The default, `None`, is for a database that keeps no jobs.
+    fn jobs_cancellation(&self, queue: &str, key_prefix: &[u8]) -> Option<Attachment> {
+        let _ = (queue, key_prefix);
+        None
+    }
+
     /// Returns a state and its owner.
     fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded>;
 

@@ -5,6 +5,8 @@
 
 mod rows;
 
+use data_encoding::HEXLOWER;
+use serde_json::json;
 use starlings_tables::store::{
     Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, DurableFormat, HeldKey, Loaded,
     LockSpace, Renewal, Renewed, RowChange, RowPage, RowRange, RowTable, RowsSize, StateChange,
@@ -74,6 +76,11 @@ impl Store for Postgres {
 
     fn accepts(&self, attachment: &Attachment) -> bool {
         self.json_of(attachment).is_ok()
+    }
+
+    fn jobs_cancellation(&self, queue: &str, key_prefix: &[u8]) -> Option<Attachment> {
+        let json = prefix_cancellation(queue, key_prefix);
+        Some(Box::new(JobChange { postgres: self.clone(), json }))
     }
 
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
@@ -325,6 +332,14 @@ impl Postgres {
         let change = attachment.downcast_ref::<JobChange>().filter(is_own);
         change.map(|it| it.json.as_str()).ok_or(DatabaseError::Rejected(|| TableError::OtherStore))
     }
+}
+
+/// The change that cancels the jobs whose keys begin with a prefix.
+pub(crate) fn prefix_cancellation(queue: &str, key_prefix: &[u8]) -> String {
+    let from = HEXLOWER.encode(key_prefix);
+    // A key consists of UTF-8 and short varints, so it never has four bytes of 255 in a row.
+    let to = format!("{from}ffffffff");
+    json!({ "change": "cancel range", "queue": queue, "from": from, "to": to }).to_string()
 }
 
 const fn number_of(space: LockSpace) -> i16 {

@@ -60,7 +60,8 @@ impl Undelivered {
     /// Deletes the message, without undoing the sender's changes. Returns `false` if it is gone already.
     ///
     /// After `true`, the message never takes effect: a receiver that is just handling it fails to commit, and restarts. In the
-    /// format `Embedded`, or if the receiver has another store, an attempt that has timed out or is under way may still succeed.
+    /// format `Embedded`, or if the receiver has another store, an attempt may have succeeded unnoticed, or may still succeed, so
+    /// check the receiver before you send a substitute.
     ///
     /// # Errors
     /// Those of [`retry`](Self::retry). The message may then have been discarded.

@@ -13,12 +13,12 @@ use starlings_runtime::Cx;
 
 use super::Durable;
 use super::in_memory::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
-use super::stored::change_bytes;
 use super::turn::{add_change, instance_of};
-use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
+use super::wire::{Due, Proof, ReminderId, Response, Step, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;
 use crate::proto::tree::Item as _;
+use crate::service::Tables;
 use crate::state::commit::{Apply, Change};
 use crate::state::instance::Instance;
 use crate::store::StateKey;
@@ -26,6 +26,9 @@ use crate::transaction::Tx;
 
 /// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
 const TICKETS_MAX: usize = 16;
+
+/// The queue of all reminders. Frozen: stores have it.
+const QUEUE: &str = "starlings.reminders";
 
 /// The table in which the crate for jobs keeps the keys of reminders. Frozen: files have it.
 const KEYS_TABLE: &str = "queue\tstarlings.reminders\tkeys";
@@ -64,8 +67,19 @@ pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
     let instance = instance_of(cx);
     let cancel = match cx.node().find_extension::<CancelReminders>() {
         Some(extension) => extension.0,
-        None if instance.tables.database().is_none() => remove_keys,
-        None => return,
+        None => match instance.tables.database() {
+            None => remove_keys,
+            Some(database)
+                if database
+                    .store
+                    .jobs_cancellation(QUEUE, &key_prefix(&instance.key))
+                    .is_some() =>
+            {
+                cancel_in_database
+            }
+            // The database keeps no jobs.
+            Some(_) => return,
+        },
     };
     let actor = instance.key.clone();
     let change = move |tx: &mut Tx<'_>| cancel(tx, &actor);
@@ -83,11 +97,24 @@ pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
 /// it is deleted instead of delivered.
 fn remove_keys(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
     let keys = ReservedTable::new(KEYS_TABLE);
-    let prefix = encode(&(REMINDER_VARIANT, &*actor.kind, &*actor.key));
-    for row in keys.prefix(tx, prefix)? {
+    for row in keys.prefix(tx, key_prefix(actor))? {
         keys.set(tx, row.key(), None)?;
     }
     Ok(())
+}
+
+/// Cancels reminders in the database of the actor's state, on a node that does not use it for jobs.
+fn cancel_in_database(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
+    let tables = Tables::of(tx.node());
+    let prefix = key_prefix(actor);
+    let change =
+        tables.database().and_then(|database| database.store.jobs_cancellation(QUEUE, &prefix));
+    tx.attach(change.ok_or(TableError::OtherStore)?, prefix.len())
+}
+
+/// The beginning of the keys of an actor's reminders.
+fn key_prefix(actor: &StateKey) -> Vec<u8> {
+    encode(&(REMINDER_VARIANT, &*actor.kind, &*actor.key))
 }
 
 impl Book {
@@ -122,14 +149,17 @@ impl Instance {
         let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
 
         let commits_before = self.state.lock().output.persisted();
-        let mut counts = matches!(due.proof, Proof::Memo(_) | Proof::None);
+        let mut is_proved = false;
+        let mut is_revoked = false;
         if let Proof::End(occurrence) = &due.proof {
             MISSED.set(occurrence.missed);
         }
         let reply = turn(&mut |reply, is_err| {
-            if !is_err {
-                counts = true;
-                let change = self.prove(reminder.clone(), &due.proof, reply);
+            // An `Err` commits too, and a closure may continue after it.
+            if !is_err || matches!(due.proof, Proof::Journal { .. }) {
+                is_proved = true;
+                is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
+                let change = self.prove(reminder.clone(), &due.proof, reply, is_revoked);
                 self.state.lock().book().staged.reminder_change =
                     change.map(Change::without_caller);
             }
@@ -138,8 +168,9 @@ impl Instance {
 
         let has_committed = self.state.lock().output.persisted() > commits_before;
         match reply {
-            Ok(reply) if counts && has_committed => Response::Ended(reply),
-            Ok(reply) => Response::Reply(reply),
+            Ok(reply) if !is_proved || !has_committed => Response::Reply(reply),
+            Ok(reply) if is_revoked || matches!(due.proof, Proof::End(_)) => Response::Ended(reply),
+            Ok(reply) => Response::Recorded(reply),
             Err(refusal) => refusal,
         }
     }
@@ -156,29 +187,46 @@ impl Instance {
         })
     }
 
-    /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
-    fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
-        let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
+    /// If the handler has revoked the ticket, by cancelling or replacing its own reminder, that has no successor.
+    fn prove(
+        &self,
+        reminder: ReminderId,
+        proof: &Proof,
+        reply: &Bytes,
+        is_revoked: bool,
+    ) -> Option<Apply> {
         match proof {
-            // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
-            Proof::None => Some(Box::new(|_| Ok(()))),
             Proof::End(occurrence) => {
                 let end = self.tables.node().find_extension::<EndReminder>()?.0;
                 let successor = if is_revoked { None } else { occurrence.successor.clone() };
                 Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
             }
-            Proof::Memo(key) => {
-                let rows = self.memo_rows(key, reply.clone())?;
-                let mut state = self.state.lock();
-                let staged = &mut state.book().staged;
-                let bytes = staged.changes_bytes + rows.iter().map(change_bytes).sum::<usize>();
-                if bytes > CHANGES_BYTES_MAX {
-                    return None;
-                }
-
-                staged.changes_bytes = bytes;
-                Some(Box::new(move |tx| tx.change_rows(&rows)))
+            Proof::Memo(key) | Proof::Journal { key, digest: None, .. } => {
+                self.memo_change(key, Bytes::new())
+            }
+            Proof::Journal { key, queries, digest } => {
+                let mut steps = queries.clone();
+                steps.push(Step {
+                    digest: *digest,
+                    reply: Some(reply.clone()),
+                    has_committed: true,
+                });
+                self.memo_change(key, encode(&steps).into())
             }
         }
+    }
+
+    /// Leaves the steps out if they do not fit. Like the end of a job, an empty memo does not count towards the handler's limit.
+    fn memo_change(&self, key: &[u8], mut steps: Bytes) -> Option<Apply> {
+        let mut state = self.state.lock();
+        let staged = &mut state.book().staged;
+        if staged.changes_bytes + steps.len() > CHANGES_BYTES_MAX {
+            steps.clear();
+        }
+        staged.changes_bytes += steps.len();
+        drop(state);
+
+        let rows = self.memo_rows(key, steps)?;
+        Some(Box::new(move |tx| tx.change_rows(&rows)))
     }
 }

@@ -12,7 +12,7 @@ use starlings_tables::store::DatabaseError;
 use tokio_postgres::Row;
 
 use crate::connection::{get, unexpected};
-use crate::store::unsigned;
+use crate::store::{prefix_cancellation, unsigned};
 
 pub(super) const STATUS_COLUMNS: &str = "id, function, state, priority, due, is_delayed, attempt, failures, runs, worker, decision, error, token";
 pub(super) const OPTIONS_COLUMNS: &str = "key, schedule, zone, timeout_ms, failures_max";
@@ -65,12 +65,10 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
 /// The change that cancels all reminders of an actor.
 pub(super) fn reminders_cancellation(queue: &str, kind: &str, key: &str) -> String {
     let unnamed = Key::Reminder { kind: kind.to_owned(), key: key.to_owned(), name: String::new() };
-    // The last byte is the length of the name, as a varint. No name is long enough for that to begin with four bytes of 255.
+    // The last byte is the length of the name, as a varint.
     let mut prefix = unnamed.encode();
     prefix.pop();
-    let from = HEXLOWER.encode(&prefix);
-    let to = format!("{from}ffffffff");
-    json!({ "change": "cancel range", "queue": queue, "from": from, "to": to }).to_string()
+    prefix_cancellation(queue, &prefix)
 }
 
 /// The new status of a job whose attempt has ended, for `starlings.write_step`. A job without a status is deleted.

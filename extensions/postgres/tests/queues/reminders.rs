@@ -1,12 +1,14 @@
-//! The order of an actor's reminders, and periodic reminders.
+//! The order of an actor's reminders, periodic reminders, and their cancellation by `clear_state`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::DEADLINE;
+use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
 
 use crate::common::{Fallible, start};
@@ -75,5 +77,46 @@ async fn the_next_dispatcher_keeps_the_order_of_reminders_and_repeats_a_periodic
     let seen = new.extension(Seen::default);
     until(DEADLINE, async || seen.labels.lock().len() >= 33).await?;
     assert_eq!(seen.labels.lock()[..33], Vec::from_iter((0..30).chain([30; 3])));
+    Ok(())
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Trial {}
+
+#[actor(name = "test.trial", durable = Strict)]
+impl Trial {
+    #[call]
+    fn begin(&self, cx: &mut Cx<Self>) {
+        cx.enqueue(cx.remind("close", Duration::from_secs(3600), &()));
+    }
+
+    #[call]
+    fn close(&self, cx: &mut Cx<Self>) {
+        cx.clear_state();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clearing_a_state_cancels_its_reminders_with_or_without_jobs_in() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let host = || Node::builder("a@test").store(server.store());
+    let trials = || Keyed::<Trial>::default().shards(1).into_child("trials");
+
+    let node = host().jobs_in(server.store()).start().await?;
+    let reminders = Reminders::new().deliver(|trial: Ref<Trial>, _| trial.close());
+    Supervisor::one_for_one().child(reminders.into_child()).child(trials()).start(&node).await?;
+    for key in ["a", "ab", "b"] {
+        node.keyed::<Trial>("trials").get(key).begin().await?;
+    }
+    node.shutdown().await;
+
+    let observer = start("b@test", &server).await?;
+    for (builder, key, left) in [(host(), "a", 2), (host().jobs_in(server.store()), "b", 1)] {
+        let node = builder.start().await?;
+        Supervisor::one_for_one().child(trials()).start(&node).await?;
+        node.keyed::<Trial>("trials").get(key).close().await?;
+        assert_eq!(observer.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.len(), left);
+        node.shutdown().await;
+    }
     Ok(())
 }

@@ -160,6 +160,80 @@ fn an_interrupted_closure_repeats_the_call_that_it_had_undone() {
     check_total(&reminders, 11);
 }
 
+/// Crashes the node at the end of the closure's first run, and checks the total that results. The closure is told whether it is in that run.
+fn check_total_after_crash<F>(expected: u64, closure: fn(Ref<Meter>, bool) -> F)
+where
+    F: Future<Output = Result<(), RefError>> + Send + 'static,
+{
+    seeds(1).run(async |world| {
+        let has_run = AtomicBool::new(false);
+        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
+            let is_first = !has_run.swap(true, SeqCst);
+            async move {
+                closure(meter, is_first).await?;
+                if is_first {
+                    std::future::pending::<()>().await;
+                }
+                Ok(())
+            }
+        });
+        let node = start(&world, reminders).await?;
+        node.keyed::<Meter>("meters").get("gas").schedule().await?;
+        sleep(secs(2)).await;
+
+        world.crash(&node);
+        let node = world.restart(&node).await?;
+        sleep(secs(32)).await;
+        assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
+        assert_eq!(node.keyed::<Meter>("meters").get("gas").total().await?, expected);
+        Ok(())
+    });
+}
+
+#[test]
+fn after_a_crash_a_closure_continues_behind_its_last_commit() {
+    check_total_after_crash(122, |meter, is_first| async move {
+        meter.add(1).await?;
+        meter.add(1).await?;
+        let total = meter.total().await?;
+        meter.add(10 * total).await?;
+        if is_first { Ok(()) } else { meter.add(100).await }
+    });
+}
+
+#[test]
+fn after_a_crash_a_closure_repeats_the_call_that_it_had_undone() {
+    check_total_after_crash(10, |meter, is_first| async move {
+        meter.add(10).await?;
+        if is_first { meter.undo(10).await } else { Ok(()) }
+    });
+    check_total_after_crash(11, |meter, is_first| async move {
+        meter.add(10).await?;
+        if is_first { meter.undo(10).await } else { meter.add(1).await }
+    });
+}
+
+#[test]
+fn a_closure_does_not_repeat_a_call_that_has_timed_out_during_its_commit() {
+    seeds(1).run(async |world| {
+        let run_count = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&run_count);
+        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
+            let timeout = if counter.fetch_add(1, SeqCst) == 0 { ms(20) } else { secs(5) };
+            async move { meter.add(1).timeout(timeout).await }
+        });
+        let node = start(&world, reminders).await?;
+        world.slow_disk(&node, ms(50)..=ms(50));
+        let meter: Ref<Meter> = node.keyed("meters").get("gas");
+        meter.schedule().await?;
+
+        sleep(secs(6)).await;
+        assert_eq!(run_count.load(SeqCst), 2);
+        assert_eq!(meter.total().await?, 1);
+        Ok(())
+    });
+}
+
 #[test]
 fn the_reply_to_a_reminder_need_not_be_serializable() {
     let reminders =
