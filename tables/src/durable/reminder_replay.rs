@@ -34,12 +34,11 @@ impl Reminding {
         let mut journal = self.journal.lock().await;
         // A task that outlives the closure makes ordinary calls.
         let mut progress = self.set_progress(Progress::Ended);
-        let is_answered = journal.unanswered_count == 0;
         if has_succeeded && journal.is_partly_replayed() && progress == Progress::Begun {
-            progress = if is_answered { Progress::Diverged } else { Progress::Withdrawn };
+            progress = Progress::Diverged;
         }
 
-        let has_failed = !has_succeeded && is_answered;
+        let has_failed = !has_succeeded && journal.unanswered_count == 0;
         if journal.has_rows() && (has_failed || progress == Progress::Diverged) {
             while self.delete_journal(&mut journal).await.is_err() {
                 sleep(SWEEP_INTERVAL).await;

@@ -86,6 +86,7 @@ impl Instance {
                     | Response::RequestIdReused
                     | Response::NotBegun
                     | Response::Ended(_)
+                    | Response::Recorded(_)
                     | Response::NoTicket
                     | Response::CannotEnd
                     | Response::Missing { .. },
