@@ -98,8 +98,6 @@ mod marks;
 mod receiving;
 pub(crate) mod record;
 mod relay;
-mod reminder_journal;
-mod reminder_replay;
 mod reminder_replies;
 mod reminder_worker;
 mod reminders;

@@ -17,11 +17,9 @@ pub(crate) mod ordering;
 use std::any::TypeId;
 use std::fmt::Display;
 use std::future::IntoFuture;
-use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use futures_util::FutureExt as _;
 use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -173,13 +171,9 @@ impl Reminders {
     /// reported while the actor's node does not run `Reminders`.
     ///
     /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed.
-    /// After a crash, or a call to the actor that got no answer, the retry gets the stored replies up to the actor's last commit, and
-    /// only its other steps run again. So undo a call only with another call through the same `Ref`. All calls run again if the future
-    /// fails although they were answered, if the retry makes other calls or passes other arguments, or if a handler that has
-    /// committed is `#[local]` or has over 256 KiB of reply and jobs.
-    ///
-    /// Replies are stored for a day, and not at all in the format of 0.1.4. On a node without `Reminders`, the same limits apply to
-    /// recognizing that the call itself has succeeded.
+    /// It may have undone a call, so a retry after an error or a crash repeats all its calls: give them idempotency keys, or use `Strict`.
+    /// A closure that only chooses a method needs no `async`: it can return the call itself, which takes effect once.
+    /// On a node without `Reminders`, even that call can run again if it is `#[local]`, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -321,30 +315,28 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     let reminder = attempt.delivery.reminder.clone();
     let counts_missed = attempt.may_end && attempt.period > 0;
     let (node, to) = (attempt.node.clone(), (*actor).as_ref().clone());
-    let reminding = Arc::new(Reminding::new(node, to, codec, Arc::new(attempt)));
+    let reminding = Arc::new(Reminding::new(node, to, codec, Box::new(attempt)));
     let detour = Arc::downgrade(&reminding);
-    let closure = AssertUnwindSafe(run(Ref::with_detour(&actor, detour), reminder)).catch_unwind();
-    let mut ended = tokio::select! {
-        biased;
-        () = reminding.diverged() => Ok(Outcome::Interrupted),
-        ended = closure => ended,
-    };
-    let has_succeeded = matches!(ended, Ok(Outcome::Succeeded(_)));
+    let mut outcome = run(Ref::with_detour(&actor, detour), reminder).await;
 
     // Even if the handler had no effect, the missed occurrences must not be counted again.
     if counts_missed
-        && has_succeeded
+        && matches!(outcome, Outcome::Succeeded(_))
         && let Err(error) = reminding.end().await
     {
-        ended = Ok(outcome_of_error(&error));
+        outcome = outcome_of_error(&error);
     }
 
-    let progress = reminding.conclude(has_succeeded).await;
-    let outcome = ended.unwrap_or_else(|panic| resume_unwind(panic));
+    let progress = reminding.progress();
+    if matches!(progress, Progress::Begun | Progress::Handled)
+        && let Some(reminding) = Arc::into_inner(reminding)
+    {
+        reminding.forget();
+    }
     match progress {
         Progress::Open | Progress::Begun | Progress::Ended => outcome,
         Progress::Handled => outcome_of(()),
-        Progress::Withdrawn | Progress::Diverged => Outcome::Interrupted,
+        Progress::Withdrawn => Outcome::Interrupted,
     }
 }
 

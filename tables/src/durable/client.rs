@@ -119,7 +119,6 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
                 | Response::Done
                 | Response::NotBegun
                 | Response::Ended(_)
-                | Response::Recorded(_)
                 | Response::NoTicket
                 | Response::CannotEnd
                 | Response::Missing { .. }

@@ -1,19 +1,17 @@
 //! The worker's side of a [reminder](super::reminders): it carries the program's call to the hidden method of the actor.
 
 use std::any::Any;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_runtime::service::{BoxedReply, Detour, Problem};
 use starlings_runtime::{BoxFuture, CallError, Node, RefError, Target, WireError, report_error};
-use tokio::sync::{Notify, oneshot};
 use tokio::time::sleep;
 
 use super::Durable;
 use super::local_calls::{Lent, Slot};
-use super::reminder_journal::Journal;
 use super::reminder_replies::memo_key;
 use super::sending::{encode_message, method_name};
 use super::sweep::SWEEP_INTERVAL;
@@ -39,9 +37,6 @@ pub trait DueReminder: Send + Sync {
     /// Reads the job, as of a moment after this call. Returns `None` if this attempt must not run.
     fn read(&self) -> BoxFuture<'_, Result<Option<Occurrence>, TableError>>;
 
-    /// Whether this attempt still has the job, even if that was cancelled or replaced.
-    fn is_running(&self) -> BoxFuture<'_, Result<bool, TableError>>;
-
     /// Whether the occurrence is known to have no further attempt.
     fn is_over(&self) -> BoxFuture<'_, bool>;
 }
@@ -49,16 +44,13 @@ pub trait DueReminder: Send + Sync {
 /// One attempt to deliver a reminder to a durable actor.
 #[expect(missing_debug_implementations, reason = "only the crate for jobs holds it")]
 pub struct Reminding {
-    pub(super) node: Node,
+    node: Node,
     to: Target,
     codec: Codec,
-    pub(super) reminder: Arc<dyn DueReminder>,
+    reminder: Box<dyn DueReminder>,
     progress: Mutex<Progress>,
     /// Held during each call. A concurrent one would revoke its ticket, or mistake its commit for a cancellation.
-    pub(super) journal: tokio::sync::Mutex<Journal>,
-    pub(super) divergence: Notify,
-    /// Set once the occurrence has memos. Dropping it starts their deletion, even if the attempt is cancelled.
-    cleanup: OnceLock<oneshot::Sender<()>>,
+    calling: tokio::sync::Mutex<()>,
 }
 
 /// What has become of a reminder during an attempt.
@@ -66,16 +58,14 @@ pub struct Reminding {
 pub enum Progress {
     /// The outcome of the attempt decides.
     Open,
-    /// The same, but a call has taken effect, so later calls run even if the job is replaced.
+    /// The same, but a call has taken effect, so later calls run even if that one has replaced the job.
     Begun,
-    /// Later calls are ordinary ones, as after the actor has committed its end.
+    /// The actor has committed its end.
     Ended,
     /// The job was cancelled, replaced, or taken from this attempt.
     Withdrawn,
     /// The single call has succeeded in an earlier attempt.
     Handled,
-    /// The closure has not repeated the calls in its journal, so it must start again.
-    Diverged,
 }
 
 /// The functions of [`Durable`] for one actor type.
@@ -123,25 +113,19 @@ impl Codec {
 impl Reminding {
     /// Begins an attempt.
     #[must_use]
-    pub fn new(node: Node, to: Target, codec: Codec, reminder: Arc<dyn DueReminder>) -> Self {
+    pub fn new(node: Node, to: Target, codec: Codec, reminder: Box<dyn DueReminder>) -> Self {
         Self {
             node,
             to,
             codec,
             reminder,
             progress: Mutex::new(Progress::Open),
-            journal: tokio::sync::Mutex::default(),
-            divergence: Notify::new(),
-            cleanup: OnceLock::new(),
+            calling: tokio::sync::Mutex::default(),
         }
     }
 
-    /// Returns the previous value.
-    pub(super) fn set_progress(&self, progress: Progress) -> Progress {
-        std::mem::replace(&mut *self.progress.lock(), progress)
-    }
-
-    pub(super) fn progress(&self) -> Progress {
+    /// What has become of the reminder so far.
+    pub fn progress(&self) -> Progress {
         *self.progress.lock()
     }
 
@@ -150,18 +134,15 @@ impl Reminding {
         self.deliver(&ReminderCall::None, &mut None).await?.map(reply_in).transpose().map(drop)
     }
 
-    /// Notes that the occurrence has memos. They are deleted after the attempt, once the dispatcher has had the time to finish it.
-    pub(super) fn on_stored(&self, progress: Progress) {
-        self.set_progress(progress);
-        let (sender, dropped) = oneshot::channel();
-        if self.cleanup.set(sender).is_err() {
+    /// Deletes the memos in the background, once the dispatcher has had the time to finish the occurrence.
+    pub fn forget(self) {
+        let Self { node, reminder, .. } = self;
+        if !reminder.may_end() {
             return;
         }
 
-        let tables = Tables::of(&self.node);
-        let reminder = Arc::clone(&self.reminder);
-        self.node.run(async move {
-            let _ = dropped.await;
+        let tables = Tables::of(&node);
+        node.run(async move {
             sleep(SWEEP_INTERVAL).await;
             if tables.has_rows() && reminder.is_over().await {
                 // After an error, they expire.
@@ -176,13 +157,9 @@ impl Reminding {
         call: &ReminderCall,
         slot: &mut Slot,
     ) -> Result<Option<Response>, RefError> {
-        if !self.reminder.may_end() {
-            return self.deliver_with_journal(call, slot).await;
-        }
-
-        let _calling = self.journal.lock().await;
+        let _calling = self.calling.lock().await;
         let memo = self.memo_of(call);
-        let unavailable = |error| self.unavailable(&error);
+        let unavailable = |error| RefError::Unavailable(format!("{} ({error})", self.to));
 
         while matches!(self.progress(), Progress::Open | Progress::Withdrawn) {
             let ticket = self.node.platform().random();
@@ -194,26 +171,27 @@ impl Reminding {
             if let Some(key) = &memo
                 && Tables::of(&self.node).has_memo(key.clone()).await.map_err(unavailable)?
             {
-                self.on_stored(Progress::Handled);
                 return Err(self.refuse(Progress::Handled));
             }
 
-            let proof = if can_end {
+            let ends = can_end && self.reminder.may_end();
+            let proof = if ends {
                 Proof::End(occurrence)
             } else if let Some(key) = &memo {
                 Proof::Memo(key.clone())
-            } else {
-                self.set_progress(Progress::Begun);
+            } else if matches!(call, ReminderCall::None | ReminderCall::Local) {
+                *self.progress.lock() = Progress::Begun;
                 break;
+            } else {
+                Proof::None
             };
 
-            let response = self.remind(Due { ticket, proof }, call, slot).await?;
-            if let Response::Ended(reply) | Response::Recorded(reply) = response {
-                if can_end {
-                    self.set_progress(Progress::Ended);
-                } else {
-                    self.on_stored(Progress::Begun);
-                }
+            let _lent = Lent::new(&self.node, ticket, slot);
+            let response = self
+                .ask(&Request::Remind { due: Due { ticket, proof }, call: call.clone() })
+                .await?;
+            if let Response::Ended(reply) = response {
+                *self.progress.lock() = if ends { Progress::Ended } else { Progress::Begun };
                 return Ok(Some(Response::Reply(reply)));
             } else if !matches!(response, Response::NoTicket | Response::NotBegun) {
                 return Ok(Some(response));
@@ -225,14 +203,14 @@ impl Reminding {
     /// Returns the key of the call's [memo](super::reminder_replies), if it can have one. The reminder of a strict actor waits instead.
     fn memo_of(&self, call: &ReminderCall) -> Option<Vec<u8>> {
         let ReminderCall::Plain(message) = call else { return None };
-        if self.codec.is_strict {
+        if self.codec.is_strict || !self.reminder.may_end() {
             return None;
         }
         Some(memo_key(&self.reminder.occurrence_id(), &message.method))
     }
 
     /// Leaves a ticket with the actor. Returns whether its node can end the job, or `None` if that runs 0.1.4.
-    pub(super) async fn watch(&self, id: u64) -> Result<Option<bool>, RefError> {
+    async fn watch(&self, id: u64) -> Result<Option<bool>, RefError> {
         let response =
             self.ask(&Request::Watch(Ticket { id, reminder: self.reminder.id() })).await?;
         if response != Response::CannotEnd {
@@ -248,24 +226,10 @@ impl Reminding {
         Err(RefError::Mismatch(why))
     }
 
-    pub(super) async fn remind(
-        &self,
-        due: Due,
-        call: &ReminderCall,
-        slot: &mut Slot,
-    ) -> Result<Response, RefError> {
-        let _lent = Lent::new(&self.node, due.ticket, slot);
-        self.ask(&Request::Remind { due, call: call.clone() }).await
-    }
-
     /// Returns the error of a call that must not run. The progress decides the outcome of the attempt, instead of that error.
-    pub(super) fn refuse(&self, progress: Progress) -> RefError {
-        self.set_progress(progress);
+    fn refuse(&self, progress: Progress) -> RefError {
+        *self.progress.lock() = progress;
         CallError::NoProc.into()
-    }
-
-    pub(super) fn unavailable(&self, error: &TableError) -> RefError {
-        RefError::Unavailable(format!("{} ({error})", self.to))
     }
 
     async fn ask(&self, request: &Request) -> Result<Response, RefError> {

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use starlings_runtime::Cx;
 
 use super::Durable;
-use super::in_memory::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
+use super::in_memory::{Book, Receipt, Staged};
 use super::turn::{add_change, instance_of};
-use super::wire::{Due, Proof, ReminderId, Response, Step, Ticket, encode};
+use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;
 use crate::proto::tree::Item as _;
@@ -65,21 +65,12 @@ pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) ->
 /// Adds the cancellation of all reminders to the turn, even on a node without `Reminders`.
 pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
     let instance = instance_of(cx);
-    let cancel = match cx.node().find_extension::<CancelReminders>() {
-        Some(extension) => extension.0,
-        None => match instance.tables.database() {
-            None => remove_keys,
-            Some(database)
-                if database
-                    .store
-                    .jobs_cancellation(QUEUE, &key_prefix(&instance.key))
-                    .is_some() =>
-            {
-                cancel_in_database
-            }
-            // The database keeps no jobs.
-            Some(_) => return,
-        },
+    let cancel = if let Some(extension) = cx.node().find_extension::<CancelReminders>() {
+        extension.0
+    } else if instance.tables.database().is_some() {
+        cancel_in_database
+    } else {
+        remove_keys
     };
     let actor = instance.key.clone();
     let change = move |tx: &mut Tx<'_>| cancel(tx, &actor);
@@ -104,6 +95,7 @@ fn remove_keys(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
 }
 
 /// Cancels reminders in the database of the actor's state, on a node that does not use it for jobs.
+/// Fails with `OtherStore` if that database keeps no jobs.
 fn cancel_in_database(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
     let tables = Tables::of(tx.node());
     let prefix = key_prefix(actor);
@@ -137,29 +129,26 @@ impl Instance {
         if can_end { Response::Done } else { Response::CannotEnd }
     }
 
-    /// Runs the turn of a reminder, which must pass on its reply, and whether that is an `Err`, before it commits. A handler that has
+    /// Runs the turn of a reminder, which must say whether its reply is an `Err` before it commits. A handler that has
     /// no effect commits no proof, because it may only be a query before the call that counts.
     pub(super) fn remind(
         &self,
         due: &Due,
-        turn: impl FnOnce(&mut dyn FnMut(&Bytes, bool)) -> Result<Bytes, Response>,
+        turn: impl FnOnce(&mut dyn FnMut(bool)) -> Result<Bytes, Response>,
     ) -> Response {
         let kept =
             self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
         let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
 
         let commits_before = self.state.lock().output.persisted();
-        let mut is_proved = false;
-        let mut is_revoked = false;
+        let mut counts = matches!(due.proof, Proof::Memo(_) | Proof::None);
         if let Proof::End(occurrence) = &due.proof {
             MISSED.set(occurrence.missed);
         }
-        let reply = turn(&mut |reply, is_err| {
-            // An `Err` commits too, and a closure may continue after it.
-            if !is_err || matches!(due.proof, Proof::Journal { .. }) {
-                is_proved = true;
-                is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
-                let change = self.prove(reminder.clone(), &due.proof, reply, is_revoked);
+        let reply = turn(&mut |is_err| {
+            if !is_err {
+                counts = true;
+                let change = self.prove(reminder.clone(), &due.proof);
                 self.state.lock().book().staged.reminder_change =
                     change.map(Change::without_caller);
             }
@@ -168,16 +157,15 @@ impl Instance {
 
         let has_committed = self.state.lock().output.persisted() > commits_before;
         match reply {
-            Ok(reply) if !is_proved || !has_committed => Response::Reply(reply),
-            Ok(reply) if is_revoked || matches!(due.proof, Proof::End(_)) => Response::Ended(reply),
-            Ok(reply) => Response::Recorded(reply),
+            Ok(reply) if counts && has_committed => Response::Ended(reply),
+            Ok(reply) => Response::Reply(reply),
             Err(refusal) => refusal,
         }
     }
 
     pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
         self.remind(due, |on_reply| {
-            on_reply(&Bytes::new(), false);
+            on_reply(false);
             let staged = std::mem::take(&mut self.state.lock().book().staged);
             match self.submit_to_writer(None, Staged { has_effects: true, ..staged }, Receipt::Call)
             {
@@ -187,46 +175,22 @@ impl Instance {
         })
     }
 
-    /// If the handler has revoked the ticket, by cancelling or replacing its own reminder, that has no successor.
-    fn prove(
-        &self,
-        reminder: ReminderId,
-        proof: &Proof,
-        reply: &Bytes,
-        is_revoked: bool,
-    ) -> Option<Apply> {
+    /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
+    fn prove(&self, reminder: ReminderId, proof: &Proof) -> Option<Apply> {
+        let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
         match proof {
+            // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
+            Proof::None => Some(Box::new(|_| Ok(()))),
             Proof::End(occurrence) => {
                 let end = self.tables.node().find_extension::<EndReminder>()?.0;
                 let successor = if is_revoked { None } else { occurrence.successor.clone() };
                 Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
             }
-            Proof::Memo(key) | Proof::Journal { key, digest: None, .. } => {
-                self.memo_change(key, Bytes::new())
-            }
-            Proof::Journal { key, queries, digest } => {
-                let mut steps = queries.clone();
-                steps.push(Step {
-                    digest: *digest,
-                    reply: Some(reply.clone()),
-                    has_committed: true,
-                });
-                self.memo_change(key, encode(&steps).into())
+            Proof::Memo(key) => {
+                // Like the end of a job, a memo does not count towards the handler's limit.
+                let rows = self.memo_rows(key)?;
+                Some(Box::new(move |tx| tx.change_rows(&rows)))
             }
         }
-    }
-
-    /// Leaves the steps out if they do not fit. Like the end of a job, an empty memo does not count towards the handler's limit.
-    fn memo_change(&self, key: &[u8], mut steps: Bytes) -> Option<Apply> {
-        let mut state = self.state.lock();
-        let staged = &mut state.book().staged;
-        if staged.changes_bytes + steps.len() > CHANGES_BYTES_MAX {
-            steps.clear();
-        }
-        staged.changes_bytes += steps.len();
-        drop(state);
-
-        let rows = self.memo_rows(key, steps)?;
-        Some(Box::new(move |tx| tx.change_rows(&rows)))
     }
 }

@@ -183,7 +183,7 @@ fn apply_reminder<A: Durable>(
 ) -> Response {
     instance_of(cx).remind(due, |on_reply| {
         apply(actor, cx, message, &mut |reply, is_err| {
-            on_reply(&reply, is_err);
+            on_reply(is_err);
             receipt_for(reply)
         })
     })
@@ -200,8 +200,8 @@ fn apply_local_reminder<A: Durable>(actor: &mut A, cx: &mut Cx<A>, due: &Due) ->
         };
 
         let mut local = None;
-        let outcome = run_turn(actor, cx, *message, &mut local, &mut |reply, is_err| {
-            on_reply(&reply, is_err);
+        let outcome = run_turn(actor, cx, *message, &mut local, &mut |_, is_err| {
+            on_reply(is_err);
             Receipt::Call
         });
         local_calls::replace(cx.node(), due.ticket, local);

@@ -57,22 +57,8 @@ pub(super) enum Proof {
     End(Occurrence),
     /// The [memo](super::reminder_replies) with this key.
     Memo(Vec<u8>),
-    /// The row of a [journal](super::reminder_journal) with this key. It has the queries, and then the call with this digest.
-    Journal {
-        key: Vec<u8>,
-        queries: Vec<Step>,
-        digest: Option<u64>,
-    },
-}
-
-/// A call in a [journal](super::reminder_journal). Frozen: stores have it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Step {
-    /// `None` for a `#[local]` call.
-    pub(super) digest: Option<u64>,
-    /// `None` for a query whose reply could not be stored.
-    pub(super) reply: Option<Bytes>,
-    pub(super) has_committed: bool,
+    /// A retry runs the handler again.
+    None,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,7 +117,7 @@ pub(super) enum Response {
     Refused(String),
     Reply(Bytes),
     RequestIdReused,
-    /// The reply of a handler whose commit has ended, cancelled or replaced the reminder.
+    /// The reply of a handler whose commit has ended the reminder. Without `Proof::End`, any commit counts.
     Ended(Bytes),
     /// The instance does not have the ticket, and has done nothing.
     NoTicket,
@@ -144,8 +130,6 @@ pub(super) enum Response {
     Missing {
         host: NodeInstance,
     },
-    /// The reply of a handler whose commit has left the reminder in place. A store with rows has its memo.
-    Recorded(Bytes),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

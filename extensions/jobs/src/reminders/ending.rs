@@ -52,15 +52,6 @@ impl DueReminder for Attempt {
         self.may_end
     }
 
-    fn is_running(&self) -> BoxFuture<'_, Result<bool, TableError>> {
-        Box::pin(async {
-            let id = self.job.id();
-            let status = store_of(&self.node).queue(Reminders::QUEUE).job(id).await?;
-            let running = status.and_then(|status| status.running_attempt(id));
-            Ok(running == Some(self.job.attempt))
-        })
-    }
-
     fn is_over(&self) -> BoxFuture<'_, bool> {
         Box::pin(async {
             let status = store_of(&self.node).queue(Reminders::QUEUE).job(self.job.id()).await;

@@ -86,7 +86,6 @@ impl Instance {
                     | Response::RequestIdReused
                     | Response::NotBegun
                     | Response::Ended(_)
-                    | Response::Recorded(_)
                     | Response::NoTicket
                     | Response::CannotEnd
                     | Response::Missing { .. },

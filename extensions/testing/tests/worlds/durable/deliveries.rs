@@ -49,6 +49,16 @@ impl Meter {
         Ok(())
     }
 
+    #[cast]
+    fn reset(&mut self) {
+        self.total = 0;
+    }
+
+    #[call]
+    fn take(&mut self) -> u64 {
+        std::mem::take(&mut self.total)
+    }
+
     #[call]
     fn undo(&mut self, amount: u64) {
         self.total -= amount;
@@ -160,67 +170,47 @@ fn an_interrupted_closure_repeats_the_call_that_it_had_undone() {
     check_total(&reminders, 11);
 }
 
-/// Crashes the node at the end of the closure's first run, and checks the total that results. The closure is told whether it is in that run.
-fn check_total_after_crash<F>(expected: u64, closure: fn(Ref<Meter>, bool) -> F)
-where
-    F: Future<Output = Result<(), RefError>> + Send + 'static,
-{
+#[test]
+fn after_a_crash_a_closure_does_not_pass_the_same_reply_on_again() {
     seeds(1).run(async |world| {
-        let has_run = AtomicBool::new(false);
+        let paid = Arc::new(AtomicU64::new(0));
+        let payee = Arc::clone(&paid);
         let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
-            let is_first = !has_run.swap(true, SeqCst);
+            let payee = Arc::clone(&payee);
             async move {
-                closure(meter, is_first).await?;
-                if is_first {
-                    std::future::pending::<()>().await;
-                }
+                payee.fetch_add(meter.take().await?, SeqCst);
+                sleep(secs(2)).await;
                 Ok(())
             }
         });
         let node = start(&world, reminders).await?;
-        node.keyed::<Meter>("meters").get("gas").schedule().await?;
+        let meter: Ref<Meter> = node.keyed("meters").get("gas");
+        meter.add(10).await?;
+        meter.schedule().await?;
         sleep(secs(2)).await;
 
         world.crash(&node);
         let node = world.restart(&node).await?;
-        sleep(secs(32)).await;
+        sleep(secs(34)).await;
         assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
-        assert_eq!(node.keyed::<Meter>("meters").get("gas").total().await?, expected);
+        assert_eq!(paid.load(SeqCst), 10);
         Ok(())
     });
 }
 
 #[test]
-fn after_a_crash_a_closure_continues_behind_its_last_commit() {
-    check_total_after_crash(122, |meter, is_first| async move {
-        meter.add(1).await?;
-        meter.add(1).await?;
-        let total = meter.total().await?;
-        meter.add(10 * total).await?;
-        if is_first { Ok(()) } else { meter.add(100).await }
-    });
-}
-
-#[test]
-fn after_a_crash_a_closure_repeats_the_call_that_it_had_undone() {
-    check_total_after_crash(10, |meter, is_first| async move {
-        meter.add(10).await?;
-        if is_first { meter.undo(10).await } else { Ok(()) }
-    });
-    check_total_after_crash(11, |meter, is_first| async move {
-        meter.add(10).await?;
-        if is_first { meter.undo(10).await } else { meter.add(1).await }
-    });
-}
-
-#[test]
-fn a_closure_does_not_repeat_a_call_that_has_timed_out_during_its_commit() {
+fn a_closure_repeats_an_unanswered_call_that_it_had_undone_with_a_cast() {
     seeds(1).run(async |world| {
-        let run_count = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&run_count);
+        let has_run = AtomicBool::new(false);
         let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
-            let timeout = if counter.fetch_add(1, SeqCst) == 0 { ms(20) } else { secs(5) };
-            async move { meter.add(1).timeout(timeout).await }
+            let timeout = if has_run.swap(true, SeqCst) { secs(5) } else { ms(20) };
+            async move {
+                let answer = meter.add(1).timeout(timeout).await;
+                if answer.is_err() {
+                    meter.reset().unwrap();
+                }
+                answer
+            }
         });
         let node = start(&world, reminders).await?;
         world.slow_disk(&node, ms(50)..=ms(50));
@@ -228,8 +218,39 @@ fn a_closure_does_not_repeat_a_call_that_has_timed_out_during_its_commit() {
         meter.schedule().await?;
 
         sleep(secs(6)).await;
-        assert_eq!(run_count.load(SeqCst), 2);
         assert_eq!(meter.total().await?, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn on_a_host_without_reminders_a_call_that_times_out_during_its_commit_has_one_effect() {
+    seeds(1).run(async |world| {
+        let run_count = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&run_count);
+        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
+            let timeout = if counter.fetch_add(1, SeqCst) == 0 { ms(100) } else { secs(5) };
+            meter.add(1).timeout(timeout)
+        });
+        let node = start(&world, reminders.clone()).await?;
+        node.queue(Reminders::QUEUE).pause().await?;
+        node.keyed::<Meter>("meters").get("gas").schedule().await?;
+        node.shutdown().await;
+
+        let children = move || vec![reminders.clone().into_child()];
+        let [node] = start_with(&world, ["a"], Store::File, children).await?;
+        let [host] = start_with(&world, ["b"], Store::File, meters).await?;
+        let meter: Ref<Meter> = host.keyed("meters").get("gas");
+        meter.add(10).await?;
+        world.slow_disk(&node, ms(200)..=ms(200));
+        node.queue(Reminders::QUEUE).resume().await?;
+
+        sleep(secs(20)).await;
+        assert_eq!(run_count.load(SeqCst), 2);
+        assert_eq!(meter.total().await?, 11);
+        assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
+        let memos = ReservedTable::new("requests");
+        assert!(node.tables().transaction(|tx| memos.last(tx, 1)).await?.is_empty());
         Ok(())
     });
 }
