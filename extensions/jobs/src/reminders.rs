@@ -172,8 +172,8 @@ impl Reminders {
     ///
     /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed.
     /// It may have undone a call, so a retry after an error or a crash repeats all its calls: give them idempotency keys, or use `Strict`.
-    /// On a node without `Reminders`, even the call itself can run again if it is `#[local]`, if its reply and jobs
-    /// exceed 512 KiB, or if the store has the format of 0.1.4.
+    /// A closure that only chooses a method needs no `async`: it can return the call itself, which takes effect once.
+    /// On a node without `Reminders`, even that call can run again if it is `#[local]`, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -326,14 +326,16 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     {
         outcome = outcome_of_error(&error);
     }
-    match reminding.progress() {
-        Progress::Open | Progress::Ended => outcome,
-        Progress::Begun => {
-            if let Some(reminding) = Arc::into_inner(reminding) {
-                reminding.forget();
-            }
-            outcome
-        }
+
+    let progress = reminding.progress();
+    if matches!(progress, Progress::Begun | Progress::Handled)
+        && let Some(reminding) = Arc::into_inner(reminding)
+    {
+        reminding.forget();
+    }
+    match progress {
+        Progress::Open | Progress::Begun | Progress::Ended => outcome,
+        Progress::Handled => outcome_of(()),
         Progress::Withdrawn => Outcome::Interrupted,
     }
 }

@@ -64,6 +64,8 @@ pub enum Progress {
     Ended,
     /// The job was cancelled, replaced, or taken from this attempt.
     Withdrawn,
+    /// The single call has succeeded in an earlier attempt.
+    Handled,
 }
 
 /// The functions of [`Durable`] for one actor type.
@@ -164,14 +166,12 @@ impl Reminding {
             let Some(can_end) = self.watch(ticket).await? else { break };
 
             let Some(occurrence) = self.reminder.read().await.map_err(unavailable)? else {
-                return Err(self.withdraw());
+                return Err(self.refuse(Progress::Withdrawn));
             };
             if let Some(key) = &memo
-                && let Some(reply) =
-                    Tables::of(&self.node).find_memo(key.clone()).await.map_err(unavailable)?
+                && Tables::of(&self.node).has_memo(key.clone()).await.map_err(unavailable)?
             {
-                *self.progress.lock() = Progress::Begun;
-                return Ok(Some(Response::Reply(reply)));
+                return Err(self.refuse(Progress::Handled));
             }
 
             let ends = can_end && self.reminder.may_end();
@@ -226,8 +226,9 @@ impl Reminding {
         Err(RefError::Mismatch(why))
     }
 
-    fn withdraw(&self) -> RefError {
-        *self.progress.lock() = Progress::Withdrawn;
+    /// Returns the error of a call that must not run. The progress decides the outcome of the attempt, instead of that error.
+    fn refuse(&self, progress: Progress) -> RefError {
+        *self.progress.lock() = progress;
         CallError::NoProc.into()
     }
 

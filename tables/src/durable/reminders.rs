@@ -12,13 +12,13 @@ use bytes::Bytes;
 use starlings_runtime::Cx;
 
 use super::Durable;
-use super::in_memory::{Book, CHANGES_BYTES_MAX, Receipt, Staged};
-use super::stored::change_bytes;
+use super::in_memory::{Book, Receipt, Staged};
 use super::turn::{add_change, instance_of};
 use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;
 use crate::proto::tree::Item as _;
+use crate::service::Tables;
 use crate::state::commit::{Apply, Change};
 use crate::state::instance::Instance;
 use crate::store::StateKey;
@@ -26,6 +26,9 @@ use crate::transaction::Tx;
 
 /// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.
 const TICKETS_MAX: usize = 16;
+
+/// The queue of all reminders. Frozen: stores have it.
+const QUEUE: &str = "starlings.reminders";
 
 /// The table in which the crate for jobs keeps the keys of reminders. Frozen: files have it.
 const KEYS_TABLE: &str = "queue\tstarlings.reminders\tkeys";
@@ -62,10 +65,12 @@ pub fn revoke_ticket<A: Durable>(cx: &Cx<A>, is_changed: impl Fn(&ReminderId) ->
 /// Adds the cancellation of all reminders to the turn, even on a node without `Reminders`.
 pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
     let instance = instance_of(cx);
-    let cancel = match cx.node().find_extension::<CancelReminders>() {
-        Some(extension) => extension.0,
-        None if instance.tables.database().is_none() => remove_keys,
-        None => return,
+    let cancel = if let Some(extension) = cx.node().find_extension::<CancelReminders>() {
+        extension.0
+    } else if instance.tables.database().is_some() {
+        cancel_in_database
+    } else {
+        remove_keys
     };
     let actor = instance.key.clone();
     let change = move |tx: &mut Tx<'_>| cancel(tx, &actor);
@@ -83,11 +88,25 @@ pub(super) fn cancel_all<A: Durable>(cx: &Cx<A>) {
 /// it is deleted instead of delivered.
 fn remove_keys(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
     let keys = ReservedTable::new(KEYS_TABLE);
-    let prefix = encode(&(REMINDER_VARIANT, &*actor.kind, &*actor.key));
-    for row in keys.prefix(tx, prefix)? {
+    for row in keys.prefix(tx, key_prefix(actor))? {
         keys.set(tx, row.key(), None)?;
     }
     Ok(())
+}
+
+/// Cancels reminders in the database of the actor's state, on a node that does not use it for jobs.
+/// Fails with `OtherStore` if that database keeps no jobs.
+fn cancel_in_database(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
+    let tables = Tables::of(tx.node());
+    let prefix = key_prefix(actor);
+    let change =
+        tables.database().and_then(|database| database.store.jobs_cancellation(QUEUE, &prefix));
+    tx.attach(change.ok_or(TableError::OtherStore)?, prefix.len())
+}
+
+/// The beginning of the keys of an actor's reminders.
+fn key_prefix(actor: &StateKey) -> Vec<u8> {
+    encode(&(REMINDER_VARIANT, &*actor.kind, &*actor.key))
 }
 
 impl Book {
@@ -110,12 +129,12 @@ impl Instance {
         if can_end { Response::Done } else { Response::CannotEnd }
     }
 
-    /// Runs the turn of a reminder, which must pass on its reply, and whether that is an `Err`, before it commits. A handler that has
+    /// Runs the turn of a reminder, which must say whether its reply is an `Err` before it commits. A handler that has
     /// no effect commits no proof, because it may only be a query before the call that counts.
     pub(super) fn remind(
         &self,
         due: &Due,
-        turn: impl FnOnce(&mut dyn FnMut(&Bytes, bool)) -> Result<Bytes, Response>,
+        turn: impl FnOnce(&mut dyn FnMut(bool)) -> Result<Bytes, Response>,
     ) -> Response {
         let kept =
             self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
@@ -126,10 +145,10 @@ impl Instance {
         if let Proof::End(occurrence) = &due.proof {
             MISSED.set(occurrence.missed);
         }
-        let reply = turn(&mut |reply, is_err| {
+        let reply = turn(&mut |is_err| {
             if !is_err {
                 counts = true;
-                let change = self.prove(reminder.clone(), &due.proof, reply);
+                let change = self.prove(reminder.clone(), &due.proof);
                 self.state.lock().book().staged.reminder_change =
                     change.map(Change::without_caller);
             }
@@ -146,7 +165,7 @@ impl Instance {
 
     pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
         self.remind(due, |on_reply| {
-            on_reply(&Bytes::new(), false);
+            on_reply(false);
             let staged = std::mem::take(&mut self.state.lock().book().staged);
             match self.submit_to_writer(None, Staged { has_effects: true, ..staged }, Receipt::Call)
             {
@@ -157,7 +176,7 @@ impl Instance {
     }
 
     /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
-    fn prove(&self, reminder: ReminderId, proof: &Proof, reply: &Bytes) -> Option<Apply> {
+    fn prove(&self, reminder: ReminderId, proof: &Proof) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
         match proof {
             // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
@@ -168,15 +187,8 @@ impl Instance {
                 Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
             }
             Proof::Memo(key) => {
-                let rows = self.memo_rows(key, reply.clone())?;
-                let mut state = self.state.lock();
-                let staged = &mut state.book().staged;
-                let bytes = staged.changes_bytes + rows.iter().map(change_bytes).sum::<usize>();
-                if bytes > CHANGES_BYTES_MAX {
-                    return None;
-                }
-
-                staged.changes_bytes = bytes;
+                // Like the end of a job, a memo does not count towards the handler's limit.
+                let rows = self.memo_rows(key)?;
                 Some(Box::new(move |tx| tx.change_rows(&rows)))
             }
         }
