@@ -385,9 +385,8 @@ impl<A: Actor> Cx<A> {
     /// A busy actor takes about as many items as messages, but at most 64 for each pass through its mailbox.
     ///
     /// A drain waits for the items that are ready, within its time limit. A keyed actor that moves reads them for half of its
-    /// `shutdown` time, and a singleton for 2.5 s; a backlog that is left is reported as `StreamCutOff`. A stream whose
-    /// `size_hint` is endless, such as an `IntervalStream`, counts as a periodic timer and is not awaited, unless it is merged,
-    /// chained or a `dyn Stream`.
+    /// `shutdown` time, and a singleton for 2.5 s; a backlog that is left is reported as `StreamCutOff`. An interval whose
+    /// handler is slower than its period looks like a backlog, so prefer [`Cx::send_every`] for periodic work.
     #[cfg(feature = "streams")]
     pub fn stream(
         &self,

@@ -191,7 +191,7 @@ impl Inlet {
             }
             Incoming::Event(info)
                 if info.is::<TimerFired>()
-                    || StreamMarker::is_tick(info)
+                    
                     || info.is::<DrainMarker>()
                     || info.is::<CheckDrained>() =>
             {

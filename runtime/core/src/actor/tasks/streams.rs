@@ -4,9 +4,8 @@
 //! and queues the marker again. A busy actor would then take only one item for each pass through its mailbox, so it queues a
 //! batch of markers: one for each message that it has handled since the previous batch. The mailbox never holds an item.
 //!
-//! Polling cannot tell a backlog from an interval whose reader is slow, since both are always ready. So a stop relies on the
-//! `size_hint`: a stream that declares itself *endless* counts as a periodic timer, and the ready items of any other are work.
-//! A merge of an interval and a channel declares the same, so a stream whose type may hide a second source is work too.
+//! Polling cannot tell a backlog from an interval whose reader is slow, since both are always ready. A stop waits for both,
+//! because a delay within its deadline is better than a loss.
 //!
 //! `cx.stream` is a Cargo feature, because local actors do not otherwise need `futures-core`.
 
@@ -37,9 +36,6 @@ const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 /// This many items in a row are a backlog. A single one may be periodic.
 const BACKLOG_LEN_MIN: u64 = 2;
 
-/// Parts of the names of the types that combine streams in `tokio-stream` and `futures`, or that erase a stream's type.
-const COMBINED_TYPES: [&str; 4] = ["::Merge<", "::StreamMap<", "::Chain<", "dyn "];
-
 /// The streams of one actor.
 #[derive(Default)]
 pub(super) struct Streams(Mutex<OrdMap<TaskRef, Attached>>);
@@ -62,20 +58,17 @@ struct MailboxWaker {
     cell: Weak<dyn AnyCell>,
     /// Whether the last marker of a batch is in the mailbox.
     is_queued: AtomicBool,
-    is_endless: bool,
 }
 
 impl Attached {
     fn may_have_work(&self) -> bool {
-        !self.waker.is_endless && self.waker.is_queued.load(Ordering::Acquire)
+        self.waker.is_queued.load(Ordering::Acquire)
     }
 
     /// Tells a stop what the item that the stream has just yielded means for it.
     fn note_item(&mut self) {
         self.ready_count += 1;
-        if self.waker.is_endless {
-            self.waker.note_tick();
-        } else if self.ready_count == BACKLOG_LEN_MIN {
+        if self.ready_count == BACKLOG_LEN_MIN {
             self.waker.report_backlog();
         }
     }
@@ -88,17 +81,9 @@ impl MailboxWaker {
         }
     }
 
-    fn note_tick(&self) {
-        if let Some(cell) = self.cell.upgrade()
-            && let Some(activity) = cell.activity()
-        {
-            activity.note_tick();
-        }
-    }
-
     fn push_marker(&self, is_last: bool) {
         if let Some(cell) = self.cell.upgrade() {
-            let marker = StreamMarker { task: self.task, is_last, is_endless: self.is_endless };
+            let marker = StreamMarker { task: self.task, is_last };
             cell.push_info(Info::new(marker));
         }
     }
@@ -137,7 +122,7 @@ impl Streams {
 
     /// Polls a stream once, and returns its item or the event for its end.
     fn poll(&mut self, node: &Node, marker: &StreamMarker, handled: u64) -> Option<Info> {
-        let StreamMarker { task, is_last, .. } = *marker;
+        let StreamMarker { task, is_last } = *marker;
         let streams = self.0.get_mut();
         let stream = streams.get_mut(&task)?;
         if is_last {
@@ -184,13 +169,6 @@ impl Streams {
     }
 }
 
-/// Whether a stream declares itself endless, and is not known to combine sources, of which one may have a backlog.
-fn is_only_endless<S: Stream>(stream: &S) -> bool {
-    let name = std::any::type_name::<S>();
-    stream.size_hint() == (usize::MAX, None)
-        && !COMBINED_TYPES.iter().any(|part| name.contains(part))
-}
-
 impl Tasks {
     pub(crate) fn start_stream(
         &self,
@@ -199,7 +177,6 @@ impl Tasks {
         stream: impl Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
         let task = TaskRef(node.next_ref());
-        let is_endless = is_only_endless(&stream);
         let mut stream = Box::pin(stream);
         let mut is_first = true;
         let poll_item = Box::new(move |context: &mut Context<'_>| {
@@ -209,7 +186,7 @@ impl Tasks {
 
         let cell = Arc::downgrade(cell);
         let waker =
-            Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false), is_endless });
+            Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
         let stream = Attached {
             poll_item,
             waker: Arc::clone(&waker),

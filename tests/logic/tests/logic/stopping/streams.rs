@@ -1,4 +1,4 @@
-//! A stop waits for the backlog of a `cx.stream`, but not for a stream that declares itself endless.
+//! A stop waits for the backlog of a `cx.stream`, but not for the next tick of an interval.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -28,10 +28,9 @@ impl Reader {
         child.unwrap().pid().await.unwrap()
     }
 
-    /// Like an `IntervalStream` with a slow reader, this stream is endless and always ready.
     #[call]
     fn read_ticks(&self, cx: &mut Cx<Self>) {
-        cx.stream(stream::repeat(Item));
+        cx.stream(stream::repeat(ms(200)).then(sleep).map(|()| Item));
     }
 
     #[call]
@@ -76,7 +75,7 @@ fn a_drain_waits_for_a_backlog_that_is_combined_with_an_interval() {
 }
 
 #[test]
-fn an_interval_with_a_slow_reader_holds_up_no_stop() {
+fn an_interval_holds_up_no_stop() {
     for how in ["shutdown", "drain", "owner"] {
         simulate(async |world| {
             let node = draining(&world).await;

@@ -9,7 +9,6 @@ use super::Common;
 use crate::actor::cell::ActorRecord;
 use crate::actor::events::Info;
 use crate::actor::lifecycle::Core;
-use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::ActorTimers;
 use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::diagnostics::activity::Activity;
@@ -17,8 +16,7 @@ use crate::diagnostics::problems::Problem;
 use crate::drain::quiescence::Scope;
 use crate::drain::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
 use crate::hosting::handoff::Handoff;
-use crate::node::timers::{TimerAction, saturating_add};
-use crate::proto::retry::RECHECK_INTERVAL;
+use crate::node::timers::saturating_add;
 use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
@@ -216,18 +214,10 @@ impl Common {
             && cell.fill().postponed == 0
     }
 
-    /// Delays the event of a timer or of an endless stream, and returns any other event.
+    /// If the event is that of a timer, delays it and returns `true`.
     #[cold]
-    pub(super) fn hold_back(&self, cell: &dyn ActorRecord, info: Info) -> Option<Info> {
-        if StreamMarker::is_tick(&info) {
-            let cell = self.node.cell(cell.core().pid().serial())?;
-            let requeue = TimerAction::Run(Box::new(move || cell.push_info(info)));
-            self.node.set_timer(Instant::now() + RECHECK_INTERVAL, requeue);
-            return None;
-        }
-
-        let is_held = self.timers().is_some_and(|timers| timers.hold_back(&info));
-        if is_held { None } else { Some(info) }
+    pub(super) fn hold_back(&self, info: &Info) -> bool {
+        self.timers().is_some_and(|timers| timers.hold_back(info))
     }
 
     /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
