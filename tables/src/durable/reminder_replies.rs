@@ -1,13 +1,13 @@
-//! The reply to a reminder whose actor runs on a node without `Reminders`, and so cannot end the job. After an interruption, the next
-//! attempt gets this *memo* instead of a second effect.
+//! A *memo* shows that a reminder's call has succeeded on a node without `Reminders`, which cannot end the job. The attempt after an
+//! interruption then skips the call.
 //!
-//! Only a delivery that is a single call has a memo. Any other future may have undone its call, so its retry must repeat that call.
+//! Only a delivery that is a single call has a memo. Any other future can pass its reply on, or undo its call, before the worker
+//! can store that fact. Replaying the reply would then double or lose an effect, so the retry must repeat the call.
 //!
 //! A memo is stored like a request ID. The worker deletes it once the occurrence is over, and otherwise it expires.
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::DAY_SECS;
@@ -27,7 +27,6 @@ const MEMO: &str = "/memo";
 struct Memo {
     /// The key of its row in [`EXPIRIES`].
     expiry: Vec<u8>,
-    reply: Bytes,
 }
 
 pub(super) fn memo_key(occurrence: &str, method: &str) -> Vec<u8> {
@@ -36,22 +35,18 @@ pub(super) fn memo_key(occurrence: &str, method: &str) -> Vec<u8> {
 
 impl Instance {
     /// Returns `None` if the store has no rows.
-    pub(super) fn memo_rows(&self, key: &[u8], reply: Bytes) -> Option<[RowChange; 2]> {
+    pub(super) fn memo_rows(&self, key: &[u8]) -> Option<[RowChange; 2]> {
         let row_storage = self.row_storage()?;
         let retention = row_storage.retention.max(Duration::from_secs(DAY_SECS));
         let expiry =
             expiry_key(&self.key, row_storage.clock.deadline(&self.tables, retention), key);
-        Some([
-            put(EXPIRIES, expiry.clone(), &()),
-            put(REQUESTS, key.to_vec(), &Memo { expiry, reply }),
-        ])
+        Some([put(EXPIRIES, expiry.clone(), &()), put(REQUESTS, key.to_vec(), &Memo { expiry })])
     }
 }
 
 impl Tables {
-    pub(super) async fn find_memo(&self, key: Vec<u8>) -> Result<Option<Bytes>, TableError> {
-        let row = self.find_row_if_switched(REQUESTS, key).await?;
-        Ok(row.and_then(|row| decode::<Memo>(&row)).map(|memo| memo.reply))
+    pub(super) async fn has_memo(&self, key: Vec<u8>) -> Result<bool, TableError> {
+        Ok(self.find_row_if_switched(REQUESTS, key).await?.is_some())
     }
 
     pub(super) async fn delete_memos(&self, occurrence: &str) -> Result<(), TableError> {
