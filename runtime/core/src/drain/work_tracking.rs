@@ -191,7 +191,6 @@ impl Inlet {
             }
             Incoming::Event(info)
                 if info.is::<TimerFired>()
-                    
                     || info.is::<DrainMarker>()
                     || info.is::<CheckDrained>() =>
             {

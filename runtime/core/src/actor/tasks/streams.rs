@@ -185,8 +185,7 @@ impl Tasks {
         });
 
         let cell = Arc::downgrade(cell);
-        let waker =
-            Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
+        let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
         let stream = Attached {
             poll_item,
             waker: Arc::clone(&waker),
