@@ -105,6 +105,7 @@ pub(crate) mod report;
 mod row_store;
 mod sending;
 mod serving;
+mod staging;
 mod stored;
 mod submit;
 mod sweep;
@@ -141,8 +142,9 @@ pub mod generated {
     pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
     pub use super::sending::Sending;
     pub use super::serving::serve;
+    pub use super::staging::{add_change, decline_if};
     pub use super::sweep::host_task;
-    pub use super::turn::{add_change, decline_if, end_turn};
+    pub use super::turn::end_turn;
     pub use super::waking::Receiver;
     pub use super::wire::{Occurrence, ReminderId};
 }
@@ -270,7 +272,7 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
     }
 
     fn clear_state(&self) {
-        let instance = turn::instance_for_staging(self);
+        let instance = staging::instance_for_staging(self);
         instance.state.lock().book().staged.clears_state = true;
 
         if A::IS_STRICT {

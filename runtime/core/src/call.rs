@@ -30,7 +30,7 @@ use remote::send_remote;
 use request::Request;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
-use tracking::{CalledMethod, Recorded, Tracking};
+use tracking::{CallRole, CalledMethod, Tracking};
 
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
@@ -65,9 +65,8 @@ pub struct Call<A: Actor, R> {
     decode: DecodeReply<R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
-    /// Says whether the caller retries after `NoProc`, which decides both what the diagnostics count as a failure, and how a
-    /// handler's own errors are returned. See `retried_after_no_proc`.
-    recorded: Recorded,
+    /// Whether the outcome is final, or the caller retries after `NoProc`. See `retried_after_no_proc`.
+    role: CallRole,
 }
 
 /// How the caller sends a call. Only an awaited call is checked for being an actor's call to itself.
@@ -88,7 +87,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     ) -> Self {
         let Request { message, answer, caller } = request::build(pid, make);
         let pid = pid.clone();
-        Self { message, pid, answer, caller, decode, timeout: None, recorded: Recorded::Everything }
+        Self { message, pid, answer, caller, decode, timeout: None, role: CallRole::Final }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
@@ -111,7 +110,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// of its own, is therefore never reported as an error that allows a retry.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
-        self.recorded = Recorded::UnlessNoProc;
+        self.role = CallRole::RetriedAfterNoProc;
         self
     }
 
@@ -119,13 +118,12 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     ///
     /// This method does not fail itself: an error in sending becomes the result of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
+        // The timeout counts from here, because the first poll may come much later.
         let deadline = Deadline::after(self.time_limit());
         let mut pending = self.send_until(deadline, SentBy::Send);
 
-        // A callee skips a call whose caller has gone, but a sent call must be handled even if nobody awaits it. If `pending`
-        // is dropped before its first poll, `detach` prevents the skip by moving the wait into a task. It is a function
-        // pointer, because a task needs `R: Send + 'static`, a bound that the `Drop` of `PendingCall` cannot have.
-        pending.detach = Some(PendingCall::detach);
+        // A callee skips a call whose caller has gone, but a sent call must be handled even if nobody awaits it.
+        pending.detach_on_drop();
         pending
     }
 
@@ -133,23 +131,23 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[inline]
     fn send_until(self, deadline: Deadline, sent_by: SentBy) -> PendingCall<R> {
         let timeout = self.time_limit();
-        let Self { message, pid, answer, caller, decode, recorded, .. } = self;
+        let Self { message, pid, answer, caller, decode, role, .. } = self;
 
         // The handler of a durable actor holds back its messages until its state is stored. A call cannot be held back, so
         // it is refused.
         if holds_effects() {
-            let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
+            let tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
             return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
         }
 
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
                 let is_awaited = sent_by == SentBy::Await;
-                let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
+                let tracking = Tracking::local(&cell, &message, role, is_awaited);
                 send_local(cell, message, answer, caller, deadline, tracking)
             }
             (Locality::Remote(any), _) => {
-                let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
+                let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
                 let message = Typed::<A>::new(message);
                 let lane = LaneKey::of_sender();
                 match send_remote(&any, lane, &message, decode, timeout, &mut tracking) {
@@ -167,6 +165,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
     type IntoFuture = PendingCall<R>;
 
     fn into_future(self) -> PendingCall<R> {
+        // An `await` polls at once, so counting from that poll saves reading the clock here.
         let deadline = Deadline::from_first_poll(self.time_limit());
         self.send_until(deadline, SentBy::Await)
     }

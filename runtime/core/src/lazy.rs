@@ -23,7 +23,7 @@ impl<T> LazyBox<T> {
     }
 
     #[inline]
-    pub(crate) fn is_set(&self) -> bool {
+    pub(crate) fn is_allocated(&self) -> bool {
         self.0.is_some()
     }
 }

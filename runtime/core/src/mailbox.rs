@@ -219,9 +219,9 @@ impl AnyMailbox {
     pub(crate) fn note_left(&self, is_call: bool) -> bool {
         let state = &mut self.locked.lock().state;
         if !is_call {
-            state.has_left_cast = true;
+            state.has_unhandled_cast = true;
         }
-        !state.has_left_cast
+        !state.has_unhandled_cast
     }
 
     /// Counts a postponed message that was dropped.

@@ -32,7 +32,7 @@ use super::in_memory::{Book, Receipt};
 use super::ledger::{Address, Ledger};
 use super::stored::millis;
 use super::submit::Update;
-use super::turn::call_error;
+use super::submit::call_error;
 use super::wire::{Message, encode};
 use crate::state::instance::Instance;
 pub(super) use listing::{InOutbox, undelivered};

@@ -171,6 +171,11 @@ impl State {
 }
 
 impl Instance {
+    /// Returns the actor's state as of its latest commit, or its initial state if none is stored.
+    pub(super) fn committed_state(&self) -> Encoded {
+        self.state.lock().book().current().clone()
+    }
+
     pub(super) fn row_storage(&self) -> Option<Arc<RowStorage>> {
         self.state.lock().book().row_storage.clone()
     }

@@ -13,7 +13,9 @@ use starlings_runtime::Cx;
 
 use super::Durable;
 use super::in_memory::{Book, Receipt, Staged};
-use super::turn::{add_change, instance_of};
+use super::staging::add_change;
+use super::submit::StateChange;
+use super::turn::instance_of;
 use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;
@@ -166,9 +168,8 @@ impl Instance {
     pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
         self.remind(due, |on_reply| {
             on_reply(false);
-            let staged = std::mem::take(&mut self.state.lock().book().staged);
-            match self.submit_to_writer(None, Staged { has_effects: true, ..staged }, Receipt::Call)
-            {
+            let staged = Staged { has_effects: true, ..self.take_staged() };
+            match self.submit_to_writer(StateChange::Keep, staged, Receipt::Call) {
                 Ok(()) => Ok(Bytes::new()),
                 Err(error) => Err(Response::Refused(error.to_string())),
             }

@@ -10,11 +10,12 @@ use starlings_runtime::{CallError, Cx, Node, Ref, RefError, Target};
 use super::Durable;
 use super::in_memory::{CHANGES_BYTES_MAX, Receipt, RowStorage};
 use super::ledger::{Address, Answer};
+use super::staging::instance_for_staging;
 use super::stored::{
     Channel, MARKS, MESSAGES, MessageRow, RequestRow, actor_text, change_bytes, put, take,
 };
 use super::submit::Update;
-use super::turn::{call_error, instance_for_staging};
+use super::submit::call_error;
 use super::waking::wake;
 use super::wire::Message;
 use crate::proto::keys::bytes_of;

@@ -13,8 +13,9 @@ use super::idempotency::{self, Call};
 use super::in_memory::Receipt;
 use super::ledger::Answer;
 use super::sending::method_name;
+use super::staging::decline_if;
 use super::stored::{MESSAGES, Origin};
-use super::turn::{decline_if, end_turn, instance_of};
+use super::turn::{end_turn, instance_of};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
 

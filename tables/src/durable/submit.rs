@@ -7,12 +7,21 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::CallError;
+use starlings_runtime::{CallError, ExitReason};
 
+use super::Durable;
 use super::in_memory::{CHANGES_BYTES_MAX, Receipt, Staged};
+use crate::error::TableError;
 use crate::state::commit::Change;
 use crate::state::instance::{Instance, State};
 use crate::transaction::Encoded;
+
+/// What a turn does to the actor's stored state.
+pub(super) enum StateChange {
+    Keep,
+    Replace(Encoded),
+    Delete,
+}
 
 /// What a turn commits, besides its messages and its receipt.
 pub(super) struct Update {
@@ -28,23 +37,56 @@ pub(super) struct Update {
 }
 
 impl Instance {
-    /// Passes a turn to the writer, unless it has nothing to store. `encoded` is the state, unless the handler cannot have changed it.
+    /// Submits a turn with the actor's state, which keeps any stored fields that are unknown to this build.
+    pub(super) fn submit_state<A: Durable>(
+        self: &Arc<Self>,
+        actor: &A,
+        staged: Staged,
+        receipt: Receipt,
+    ) -> Result<(), CallError> {
+        let mut unknown = self.state.lock().book().unknown.clone();
+        let had_unknown = unknown.is_some();
+        let encoded = self.encode_with_unknown_fields(actor, &mut unknown).map_err(call_error)?;
+        self.submit_to_writer(StateChange::Replace(encoded), staged, receipt)?;
+
+        // Encoding drops the unknown fields of a nested struct that the handler has removed. A rollback would bring that
+        // struct back, so the originals are replaced only once the writer has accepted the turn.
+        if had_unknown {
+            self.state.lock().book().unknown = unknown;
+        }
+        Ok(())
+    }
+
+    /// Submits a turn that deletes the stored state, including its unknown fields.
+    pub(super) fn submit_deletion(
+        self: &Arc<Self>,
+        staged: Staged,
+        receipt: Receipt,
+    ) -> Result<(), CallError> {
+        self.submit_to_writer(StateChange::Delete, staged, receipt)?;
+        self.state.lock().book().unknown = None;
+        Ok(())
+    }
+
+    /// Passes a turn to the writer, unless it has nothing to store.
     ///
     /// The store's format decides where messages and receipts go. With *embedded storage*, they are part of the record that holds
     /// the actor's state. With *row storage*, they are separate rows.
     pub(super) fn submit_to_writer(
         self: &Arc<Self>,
-        mut encoded: Option<Encoded>,
+        change: StateChange,
         staged: Staged,
         receipt: Receipt,
     ) -> Result<(), CallError> {
         let mut state = self.state.lock();
         let book = state.book();
-        if encoded.as_ref() == Some(book.current()) {
-            encoded = None;
-        }
+        let clears_state = matches!(change, StateChange::Delete);
+        let encoded = match change {
+            StateChange::Replace(encoded) if encoded != *book.current() => Some(encoded),
+            StateChange::Replace(_) | StateChange::Keep | StateChange::Delete => None,
+        };
         let is_state_changed =
-            encoded.is_some() || (staged.clears_state && book.committed_state.is_some());
+            encoded.is_some() || (clears_state && book.committed_state.is_some());
         drop(state);
 
         if !needs_commit(is_state_changed, &staged, &receipt) {
@@ -52,8 +94,7 @@ impl Instance {
         }
 
         let has_sends_or_jobs = has_sends_or_jobs(&staged);
-        let Staged { sends, mut job_changes, changes_bytes, clears_state, reminder_change, .. } =
-            staged;
+        let Staged { sends, mut job_changes, changes_bytes, reminder_change, .. } = staged;
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
@@ -71,6 +112,18 @@ impl Instance {
             self.check_backlogs(&row_storage, &sends)?;
         }
         self.commit_rows(&row_storage, update, sends, receipt)
+    }
+}
+
+/// Converts the failure of a commit into the error that the caller gets.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
+pub(super) fn call_error(error: TableError) -> CallError {
+    match error {
+        TableError::TooLarge { size, size_max, .. } => {
+            CallError::TooLarge { bytes: size, bytes_max: size_max }
+        }
+        TableError::BadValue(why) => CallError::BadMessage(why),
+        error => CallError::Down(ExitReason::error(error)),
     }
 }
 

@@ -5,24 +5,22 @@
 //! 3. Commit or roll back: all of it goes to a background writer, or the actor returns to the state of its latest commit.
 //! 4. Release effects: replies, tasks and events proceed once the writer has stored the commit.
 
+mod failure;
+
 use std::sync::Arc;
 
-use starlings_runtime::service::{Effects, HoldingEffects, Problem};
-use starlings_runtime::service::{holds_effects, refuse_commit};
-use starlings_runtime::{CallError, Cx, ExitReason, report_error};
+use failure::Overload;
+use starlings_runtime::service::{Effects, HoldingEffects};
+use starlings_runtime::{CallError, Cx, ExitReason};
 
 use super::Durable;
 use super::in_memory::{Receipt, Staged};
-use crate::error::TableError;
-use crate::state::commit::Change;
+use super::submit::StateChange;
 use crate::state::instance::Instance;
-use crate::transaction::Tx;
-
-const LOG_TARGET: &str = "starlings_tables::saved::durable::turn";
 
 /// A turn whose handler has returned.
 struct Turn {
-    /// What the actor shares with its writer. Its `book()` has the committed state, and what the handler has staged.
+    /// The actor's handle to its committed state and its writer.
     instance: Arc<Instance>,
     /// The tasks, timers and events that the handler has started.
     effects: Effects,
@@ -30,21 +28,14 @@ struct Turn {
     may_change: bool,
 }
 
-/// How a turn has ended.
-enum Outcome {
-    /// The writer has the turn's changes, if there are any. They may not be stored yet.
-    Submitted { clears_state: bool },
-    /// An actor with `durable = Strict` has replied with an `Err`. The turn is rolled back, but its receipt is committed.
-    Declined,
-    /// The handler or the commit has failed. The turn is rolled back.
-    Failed(CallError),
-}
-
-/// Makes the running turn roll back, although its reply is sent and remembered.
-pub fn decline_if<A: Durable>(cx: &Cx<A>, is_err: bool) {
-    if is_err {
-        instance_of(cx).state.lock().book().staged.is_declined = true;
-    }
+/// What the writer has accepted of a turn. It may not be stored yet.
+enum Submitted {
+    /// All that the handler has done.
+    Changes,
+    /// All that the handler has done, which includes deleting the stored state.
+    Deletion,
+    /// Only the record that the message was handled.
+    ReceiptOnly,
 }
 
 /// Commits a turn and releases its effects once it is stored, or rolls the turn back.
@@ -59,99 +50,73 @@ pub fn end_turn<A: Durable>(
     handler_result: Result<Receipt, CallError>,
 ) -> Result<(), CallError> {
     let mut turn = Turn { effects: holding.finish(), instance: instance_of(cx), may_change };
-    // Nobody retries an ordinary cast.
-    let is_lost_if_refused = matches!(handler_result, Ok(Receipt::Cast));
+    let overload = Overload::of(&handler_result);
 
     match turn.submit(actor, handler_result) {
-        Outcome::Submitted { clears_state } => {
-            if clears_state {
-                // The commit deletes the stored state, but `actor` still has its old fields.
-                turn.restore_committed_state(actor, cx);
-            }
+        Ok(Submitted::Changes) => turn.release_effects(),
+        Ok(Submitted::Deletion) => {
+            // The commit deletes the stored state, but `actor` still has its old fields.
+            turn.restore_committed_state(actor, cx);
             turn.release_effects();
-            Ok(())
         }
-        Outcome::Declined => {
+        Ok(Submitted::ReceiptOnly) => turn.roll_back(actor, cx),
+        Err(error) => {
+            failure::report(&turn.instance, A::NAME, &error, overload);
             turn.roll_back(actor, cx);
-            Ok(())
-        }
-        Outcome::Failed(error) => {
-            turn.report_failure(A::NAME, &error, is_lost_if_refused);
-            turn.roll_back(actor, cx);
-            Err(error)
+            return Err(error);
         }
     }
+    Ok(())
 }
 
 impl Turn {
-    /// Passes the writer all of the turn, only its receipt if it is declined, or nothing if it has failed.
+    /// Decides how much of the turn is kept, and passes that to the writer. After an error, the writer has nothing of it.
     fn submit<A: Durable>(
         &mut self,
         actor: &A,
         handler_result: Result<Receipt, CallError>,
-    ) -> Outcome {
-        let mut staged = std::mem::take(&mut self.instance.state.lock().book().staged);
-        staged.has_effects = !self.effects.actions.is_empty();
+    ) -> Result<Submitted, CallError> {
+        // Take this first, or else a failed turn would leave it to the next one.
+        let staged = self.instance.take_staged();
 
-        let receipt = match handler_result {
-            Ok(receipt) => receipt,
-            // This includes the `Err` of a cast, which nobody receives. A commit would consume a durable message, such as a
-            // deposit, that has had no effect.
-            Err(error) => return Outcome::Failed(error),
-        };
+        // A handler can cause a rollback in three ways.
+        // 1. It has failed. No receipt is stored, so the message does not count as handled.
+        let receipt = handler_result?;
+
+        // 2. It has replied with an `Err`, under `durable = Strict`. The receipt is stored, so a retry gets the same reply.
         if staged.is_declined {
-            // The `Err` is the reply, so a retry with the same request ID must get it too.
-            return match self.instance.submit_to_writer(None, Staged::default(), receipt) {
-                Ok(()) => Outcome::Declined,
-                Err(error) => Outcome::Failed(error),
-            };
-        }
-        if let Some(why) = self.effects.refusal.take() {
-            // An operation such as `cx.send` has failed. A commit could store a withdrawal without sending its deposit.
-            return Outcome::Failed(CallError::BadMessage(why));
+            self.instance.submit_to_writer(StateChange::Keep, Staged::default(), receipt)?;
+            return Ok(Submitted::ReceiptOnly);
         }
 
-        let clears_state = staged.clears_state;
-        let submitted = if clears_state {
-            self.submit_deletion(staged, receipt)
-        } else if self.may_change {
-            self.submit_state(actor, staged, receipt)
-        } else {
-            self.instance.submit_to_writer(None, staged, receipt)
-        };
-        match submitted {
-            Ok(()) => Outcome::Submitted { clears_state },
-            Err(error) => Outcome::Failed(error),
+        // 3. One of its operations, such as `cx.send`, was refused. Committing the others would store half a turn.
+        if let Some(why) = self.effects.refusal.take() {
+            return Err(CallError::BadMessage(why));
         }
+
+        self.submit_changes(actor, staged, receipt)
     }
 
-    /// Submits the turn with the actor's state, which keeps any stored fields that are unknown to this build.
-    fn submit_state<A: Durable>(
+    /// Passes all of a successful turn to the writer, which may still refuse it, for example as too large.
+    fn submit_changes<A: Durable>(
         &self,
         actor: &A,
-        staged: Staged,
+        mut staged: Staged,
         receipt: Receipt,
-    ) -> Result<(), CallError> {
-        let instance = &self.instance;
-        let mut unknown_fields = instance.state.lock().book().unknown.clone();
-        if unknown_fields.is_none() {
-            let encoded = instance.encode_strictly(actor).map_err(call_error)?;
-            return instance.submit_to_writer(Some(encoded), staged, receipt);
+    ) -> Result<Submitted, CallError> {
+        staged.has_effects = !self.effects.actions.is_empty();
+
+        if staged.clears_state {
+            self.instance.submit_deletion(staged, receipt)?;
+            return Ok(Submitted::Deletion);
         }
 
-        // Encoding drops the unknown fields of a nested struct that the handler has removed. A rollback would bring that
-        // struct back, so the originals are replaced only once the writer has accepted the turn.
-        let encoded = instance.encode_fields(actor, &mut unknown_fields).map_err(call_error)?;
-        instance.submit_to_writer(Some(encoded), staged, receipt)?;
-        instance.state.lock().book().unknown = unknown_fields;
-        Ok(())
-    }
-
-    /// Submits a turn that deletes the stored state, including its unknown fields.
-    fn submit_deletion(&self, staged: Staged, receipt: Receipt) -> Result<(), CallError> {
-        self.instance.submit_to_writer(None, staged, receipt)?;
-        self.instance.state.lock().book().unknown = None;
-        Ok(())
+        if self.may_change {
+            self.instance.submit_state(actor, staged, receipt)?;
+        } else {
+            self.instance.submit_to_writer(StateChange::Keep, staged, receipt)?;
+        }
+        Ok(Submitted::Changes)
     }
 
     /// Starts the handler's tasks and publishes its events, once the commit is stored.
@@ -178,76 +143,16 @@ impl Turn {
 
     /// Replaces the actor by the state of its latest commit. After `clear_state`, that is its initial state.
     fn restore_committed_state<A: Durable>(&self, actor: &mut A, cx: &Cx<A>) {
-        let (bytes, encoding) = self.instance.state.lock().book().current().clone();
+        let (bytes, encoding) = self.instance.committed_state();
         let decoded = cx.node().read_kept(&bytes, encoding);
         match decoded {
             Ok(committed) => *actor = committed,
             Err(why) => cx.stop(ExitReason::error(why)),
         }
     }
-
-    /// Reports the failure as a problem of the node. If the turn has handled a cast, that cast becomes a dead letter.
-    fn report_failure(&self, actor: &str, error: &CallError, is_lost_if_refused: bool) {
-        let instance = &self.instance;
-        let is_full = *error == CallError::Overloaded;
-        let why =
-            if is_full { "too many messages are waiting".to_owned() } else { error.to_string() };
-
-        let handled_cast = instance.state.lock().cast.take();
-        if let Some(method) = handled_cast {
-            instance.report_lost_cast(method, &why);
-        }
-
-        // Backpressure loses nothing, so it is counted but not logged.
-        let is_backpressure = is_full && !is_lost_if_refused;
-        let node = instance.tables.node();
-        let problem = Problem::error("RolledBack", actor, &why).of(&instance.pid);
-        report_error!(node, problem, is_logged: !is_backpressure, "a handler of a durable actor was rolled back",
-            target: LOG_TARGET, node = %node.name(), pid = %instance.pid, kind = actor, error = %why);
-    }
-}
-
-/// Converts the failure of a commit into the error that the caller gets.
-#[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
-pub(super) fn call_error(error: TableError) -> CallError {
-    match error {
-        TableError::TooLarge { size, size_max, .. } => {
-            CallError::TooLarge { bytes: size, bytes_max: size_max }
-        }
-        TableError::BadValue(why) => CallError::BadMessage(why),
-        error => CallError::Down(ExitReason::error(error)),
-    }
 }
 
 /// Returns the data that the actor shares with its writer. The context knows it as the gate that holds replies back.
 pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
-}
-
-/// Like [`instance_of`], but panics outside a handler.
-pub(super) fn instance_for_staging<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
-    assert!(
-        holds_effects(),
-        "`init` must not send, enqueue or clear the state: do that in a handler"
-    );
-    instance_of(cx)
-}
-
-/// Stages a change of about `bytes` bytes, which the writer gets only if the turn commits. `change` may run several times.
-///
-/// It is tried at once, because a refusal by the store would fail the commits of other handlers too.
-pub fn add_change<A: Durable>(
-    cx: &Cx<A>,
-    bytes: usize,
-    change: impl Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync + 'static,
-) {
-    let instance = instance_for_staging(cx);
-    if let Err(error) = instance.tables.rehearse(&change) {
-        return refuse_commit(&error);
-    }
-
-    let mut state = instance.state.lock();
-    let staged = &mut state.book().staged;
-    staged.job_changes.push(Change::without_caller(Box::new(change)));
-    staged.changes_bytes += bytes;
 }

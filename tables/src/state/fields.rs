@@ -78,7 +78,7 @@ impl Instance {
     }
 
     /// Encodes a state with its unknown fields. Those whose struct is gone are removed from `unknown`.
-    pub(crate) fn encode_fields<T: Serialize + DeserializeOwned>(
+    pub(crate) fn encode_with_unknown_fields<T: Serialize + DeserializeOwned>(
         &self,
         actor: &T,
         unknown: &mut Option<Box<UnknownFields>>,

@@ -4,6 +4,13 @@
 //!
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
+//!
+//! An exit is recorded in three steps:
+//! 1. `closing`: the actor takes no new messages, and its process groups are told so.
+//! 2. `exit_state`: the reason is decided, the actor's tasks and children end, and its bonds are notified.
+//! 3. `is_torn_down`: the actor has released everything that it held, and those who await its exit are woken.
+//!
+//! `drained` is not a step: it only keeps the outcome of a drain, if there was one.
 
 mod extras;
 mod hosting;
@@ -251,10 +258,10 @@ impl Core {
 }
 
 impl Lifecycle {
-    /// Both are recorded in `extras`, so an actor that has never allocated those has neither.
+    /// Tasks and exit waiters are recorded in `extras`, so an actor that has never allocated `extras` has none.
     #[inline]
     fn may_have_tasks_or_waiters(&self) -> bool {
-        self.extras.is_set()
+        self.extras.is_allocated()
     }
 
     fn exit_reason(&self) -> Option<&ExitReason> {

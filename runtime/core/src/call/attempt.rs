@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::remote::{send_encoded, send_remote};
 use super::reply::{LocalCaller, Reply};
 use super::request::attach_caller_if_deferred;
-use super::tracking::{Recorded, Tracking};
+use super::tracking::{CallRole, Tracking};
 use super::{Answer, DecodeReply, Pending, PendingCall, send_local};
 use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord};
@@ -32,7 +32,7 @@ impl<R: Send + 'static> PendingCall<R> {
         kept_caller: Option<&mut Option<Arc<LocalCaller>>>,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
-        let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
+        let tracking = Tracking::local(&cell, &message, CallRole::Attempt, true);
         let caller = attach_caller_if_deferred::<A, R>(&mut message);
         if let Some(kept) = kept_caller {
             kept.clone_from(&caller);
@@ -80,7 +80,7 @@ impl<R: Send + 'static> PendingCall<R> {
         answer: oneshot::Receiver<Answer<R>>,
         timeout: Duration,
     ) -> Self {
-        let tracking = Tracking::new(message.called(), Recorded::WaitOnly);
+        let tracking = Tracking::new(message.called(), CallRole::Attempt);
         match cell.actor_type().adapter_for(message.actor_type()) {
             Some(adapter) => cell.push_exempt_call(&mut *adapter.wrap(message)),
             None => cell.push_exempt_call(message),
@@ -99,7 +99,7 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Result<Self, CallError> {
         let deadline = Deadline::from_first_poll(timeout);
-        let mut tracking = Tracking::new(message.called(), Recorded::WaitOnly);
+        let mut tracking = Tracking::new(message.called(), CallRole::Attempt);
         let state = send_remote(to, sender, message, decode, timeout, &mut tracking)?;
         Ok(Self { state, deadline, detach: None, tracking })
     }

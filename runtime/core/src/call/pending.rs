@@ -180,6 +180,13 @@ impl<R> PendingCall<R> {
 }
 
 impl<R: Send + 'static> PendingCall<R> {
+    /// Keeps the call alive if this is dropped before its first poll.
+    #[inline]
+    pub(super) fn detach_on_drop(&mut self) {
+        // This is a function pointer, because a task needs `R: Send + 'static`, a bound that `Drop` cannot have.
+        self.detach = Some(Self::detach);
+    }
+
     /// Moves the wait into a task if the call is still on this node, so that it is not treated as abandoned.
     pub(super) fn detach(&mut self) {
         if !self.state.is_skipped_if_dropped() || !self.state.is_unanswered() {

@@ -39,16 +39,17 @@ pub(crate) struct Failure<'a> {
     pub(crate) why: &'a dyn fmt::Display,
 }
 
-/// What is recorded about a call.
+/// What a call is to its caller. This decides what is recorded about it, and how a handler's own errors are returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Recorded {
-    Everything,
+pub(crate) enum CallRole {
+    /// The program gets the outcome, so everything is recorded.
+    Final,
     /// The caller sends the call to another instance after `NoProc`, so that is no failure.
-    UnlessNoProc,
+    RetriedAfterNoProc,
     /// The call is one attempt of a [`RefCall`](crate::RefCall), which records its own duration and outcome.
-    WaitOnly,
+    Attempt,
     /// The call has ended, or goes to a host that only passes it on.
-    Nothing,
+    Untracked,
 }
 
 /// The part of a [`PendingCall`](super::PendingCall) that this module uses.
@@ -59,7 +60,7 @@ pub(crate) struct Tracking {
     timings: fn(&Node) -> TypeTimings,
     extras: Option<Box<Extras>>,
     method: u32,
-    recorded: Recorded,
+    role: CallRole,
     /// Whether the slot of the call's deadline holds its wait. See [`Note`].
     is_noted: bool,
 }
@@ -166,12 +167,12 @@ impl<'a> Failure<'a> {
 
 impl Tracking {
     #[inline]
-    pub(crate) const fn new(method: CalledMethod, recorded: Recorded) -> Self {
+    pub(crate) const fn new(method: CalledMethod, role: CallRole) -> Self {
         Self {
             timings: method.timings,
             extras: None,
             method: method.index as u32,
-            recorded,
+            role,
             is_noted: false,
         }
     }
@@ -181,7 +182,7 @@ impl Tracking {
     pub(crate) fn local<A: Actor>(
         callee: &ActorCell<A>,
         message: &A::Message,
-        recorded: Recorded,
+        role: CallRole,
         is_awaited: bool,
     ) -> Self {
         let method = CalledMethod::of::<A>(message);
@@ -190,7 +191,7 @@ impl Tracking {
             can_be_skipped: A::EXPOSES_REPLIES,
             is_awaited,
         };
-        Self::new(method, recorded).with_local_callee(
+        Self::new(method, role).with_local_callee(
             callee.core(),
             &callee.activity,
             &callee.mailbox,
@@ -207,7 +208,7 @@ impl Tracking {
         call: LocalCall,
     ) -> Self {
         let mut extras = None;
-        if self.recorded != Recorded::WaitOnly {
+        if self.role != CallRole::Attempt {
             extras = self.method().due(activity.methods()).map(Extras::sampled);
         }
 
@@ -227,19 +228,19 @@ impl Tracking {
 
     /// Moves the tracking to another future that awaits the same answer.
     pub(super) fn take(&mut self) -> Self {
-        let ended = Self::new(self.method(), Recorded::Nothing);
+        let ended = Self::new(self.method(), CallRole::Untracked);
         std::mem::replace(self, ended)
     }
 
     /// Whether the call's outcome is still to be recorded.
     #[inline]
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.recorded, Recorded::Everything | Recorded::UnlessNoProc)
+        matches!(self.role, CallRole::Final | CallRole::RetriedAfterNoProc)
     }
 
     /// Whether the call is one attempt of a caller that tries again if it was not handled.
     pub(super) fn is_attempt(&self) -> bool {
-        self.recorded != Recorded::Everything
+        self.role != CallRole::Final
     }
 
     /// Called before the call is sent to another node.
@@ -279,7 +280,7 @@ impl Tracking {
     #[inline]
     fn note(&self, callee: &dyn AnyCell) -> Option<Note> {
         let extras = self.extras.as_deref();
-        if self.recorded == Recorded::Nothing
+        if self.role == CallRole::Untracked
             || extras.is_some_and(|extras| extras.self_call.is_some())
         {
             return None;
@@ -310,7 +311,7 @@ impl Tracking {
         if let Some(error) = self.refuse_self_call(state, waker) {
             return Some(error);
         }
-        if self.recorded == Recorded::Nothing {
+        if self.role == CallRole::Untracked {
             return None;
         }
 
@@ -331,7 +332,7 @@ impl Tracking {
     /// Called when the call has ended.
     #[inline]
     pub(super) fn on_end(&mut self) {
-        self.recorded = Recorded::Nothing;
+        self.role = CallRole::Untracked;
         if let Some(extras) = self.extras.take() {
             extras.finish();
         }
@@ -340,7 +341,7 @@ impl Tracking {
     /// Called when the call has failed. `callee` is `None` if the failure was recorded before.
     #[cold]
     pub(super) fn on_failure(&mut self, callee: Option<&AnyPid>, failure: Failure<'_>) {
-        if self.recorded == Recorded::UnlessNoProc && failure.kind == CallError::NoProc.kind() {
+        if self.role == CallRole::RetriedAfterNoProc && failure.kind == CallError::NoProc.kind() {
             self.extras = None;
         } else if self.is_open()
             && let Some(pid) = callee

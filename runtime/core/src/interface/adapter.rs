@@ -9,7 +9,7 @@ use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord};
 use crate::call::full_mailbox::Pushing;
 use crate::call::reply::{AnyReply, ReplyTo};
-use crate::call::tracking::{Recorded, Tracking};
+use crate::call::tracking::{CallRole, Tracking};
 use crate::codec::Encoding;
 use crate::codec::envelope::Envelope;
 use crate::error::CastError;
@@ -130,7 +130,7 @@ impl<A: Implements<I>, I: ?Sized + Referent<Actor: Actor>> Adapter for AdapterOf
             on_deferred(reply);
         }
 
-        let tracking = Tracking::local(&cell, &wrapped, Recorded::WaitOnly, true);
+        let tracking = Tracking::local(&cell, &wrapped, CallRole::Attempt, true);
         PushedCall { outcome: cell.push_call(wrapped), tracking }
     }
 

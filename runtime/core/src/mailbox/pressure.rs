@@ -113,7 +113,7 @@ impl State {
     #[inline]
     pub(super) fn move_queue_bytes_to_batch(&mut self) {
         // Without `pressure` there are no bytes, and a write would allocate it.
-        if self.pressure.is_set() {
+        if self.pressure.is_allocated() {
             self.pressure.batch_bytes_each = self.queue_bytes_each();
             self.pressure.queue_bytes = 0;
         }

@@ -106,8 +106,9 @@ pub(super) struct State {
     /// Whether the actor takes nothing more from the mailbox, so events are dropped too.
     pub(super) is_closed: bool,
 
-    /// Whether the exiting actor has left a cast unhandled, so that the calls behind that cast must fail.
-    pub(super) has_left_cast: bool,
+    /// Whether the exiting actor has left a cast unhandled. The calls behind that cast must then fail, because their
+    /// replies would seem to confirm it.
+    pub(super) has_unhandled_cast: bool,
 
     /// The value of `pushed` when the actor last took the queue.
     pub(super) taken: u64,
@@ -194,7 +195,8 @@ impl<M: Send + 'static> Mailbox<M> {
         task: &Context<'_>,
     ) -> Poll<Result<(), SmallReason>> {
         let mut locked = self.shared.locked.lock();
-        if locked.state.pressure.is_set() || locked.state.is_asked_to_stop() {
+        // Without `pressure`, no sender waits for room, and there are no bytes from other nodes to account for.
+        if locked.state.pressure.is_allocated() || locked.state.is_asked_to_stop() {
             return self.take_slow_path(locked, batch, task);
         }
 
@@ -292,7 +294,7 @@ impl State {
             refuses_messages: false,
             is_drained: false,
             is_closed: false,
-            has_left_cast: false,
+            has_unhandled_cast: false,
             taken: 0,
             queued_at: Instant::from_ticks(0),
             batch_queued_at: Instant::from_ticks(0),

@@ -379,7 +379,7 @@ impl AnyMailbox {
     pub(crate) fn make_room(&self) {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if !state.pressure.is_set() {
+        if !state.pressure.is_allocated() {
             return;
         }
 

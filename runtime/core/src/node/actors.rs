@@ -64,7 +64,7 @@ impl Node {
             spawn_reply.fail(SpawnError::ShuttingDown);
             return Started { cell: None, later };
         }
-        if spawn_reply.options.is_set() && self.must_wait_for_name(&spawn_reply.options) {
+        if spawn_reply.options.is_allocated() && self.must_wait_for_name(&spawn_reply.options) {
             let start = move |node: &Self, reply| drop(node.start_actor::<A>(args, reply));
             return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
@@ -82,7 +82,8 @@ impl Node {
     ) -> Started<A> {
         self.0.counters.note_spawned();
         let options = &spawn_reply.options;
-        let prepared = if options.is_set() { self.prepare(&*cell, options) } else { Ok(None) };
+        let prepared =
+            if options.is_allocated() { self.prepare(&*cell, options) } else { Ok(None) };
 
         let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
         // A caller should not have to wait for the service thread: under a paused clock, its timeout would expire at

@@ -79,7 +79,7 @@ impl Router {
             // This lists the router, so that a drain waits for the call.
             self.casting();
             route.wait(Caller::Sent(caller), Caller::is_closed);
-            self.drive(route);
+            self.unlock_and_start_driver(route);
             admitted
         };
 

@@ -43,7 +43,10 @@ struct Driver {
 
 impl Router {
     /// Starts the driver, unless it is running.
-    pub(super) fn drive(self: &Arc<Self>, mut route: MutexGuard<'_, ActiveRoute>) {
+    pub(super) fn unlock_and_start_driver(
+        self: &Arc<Self>,
+        mut route: MutexGuard<'_, ActiveRoute>,
+    ) {
         let is_needed = route.needs_driver();
         drop(route);
         if !is_needed {
@@ -256,6 +259,7 @@ fn offer(router: &Arc<Router>, located: &Instance, cast: &mut Queued) -> Option<
         return pool.offer(router, &mut **message, lane, accepted_at);
     }
 
-    let sent = router.send(router.route.lock(), located, &mut **message, lane, accepted_at);
+    let sent =
+        router.send_and_unlock(router.route.lock(), located, &mut **message, lane, accepted_at);
     Some(Offer { member: located.clone(), sent })
 }

@@ -134,8 +134,9 @@ impl Pool {
             return Attempt::MustQueue;
         };
         match offer.sent {
+            Ok(()) => Attempt::Sent,
             Err(Unsent::Closed) => Attempt::MustQueue,
-            result => Attempt::Done(result),
+            Err(unsent) => Attempt::Failed(unsent),
         }
     }
 
@@ -154,7 +155,9 @@ impl Pool {
             let is_last =
                 tried.contains(member.pid()) || self.vacancy(member.pid()) == Vacancy::Full;
             let sent = match member.check_type(message) {
-                Ok(()) => router.send(router.route.lock(), &member, message, lane, accepted_at),
+                Ok(()) => {
+                    router.send_and_unlock(router.route.lock(), &member, message, lane, accepted_at)
+                }
                 Err(why) => Err(Unsent::Undeliverable(CastError::BadMessage(why))),
             };
 

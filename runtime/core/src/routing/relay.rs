@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 use crate::call::reply::Reply;
-use crate::call::tracking::{CalledMethod, Recorded, Tracking};
+use crate::call::tracking::{CallRole, CalledMethod, Tracking};
 use crate::call::{DecodeReply, PendingCall};
 use crate::codec::{Check, Encoding, MethodId, MethodKey};
 use crate::message::erased::{AnyMessage, Typed};
@@ -104,7 +104,7 @@ impl HostRequest {
         timeout: Duration,
         method: CalledMethod,
     ) -> Option<PendingCall<R>> {
-        let tracking = Tracking::new(method, Recorded::Nothing);
+        let tracking = Tracking::new(method, CallRole::Untracked);
         let lane = LaneKey::of_sender();
         let payload = &mut copied(&self.payload);
         PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout, tracking)

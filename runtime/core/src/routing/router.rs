@@ -67,8 +67,9 @@ pub(super) enum Mode {
 
 /// The outcome of an attempt to send a cast.
 pub(super) enum Attempt {
-    /// The cast was accepted, or has failed.
-    Done(Result<(), Unsent>),
+    /// A mailbox or a connection has accepted the cast.
+    Sent,
+    Failed(Unsent),
     /// No instance can take the cast yet.
     MustQueue,
 }
@@ -113,7 +114,8 @@ impl Router {
 
     fn send_or_enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
         match self.send_directly(message) {
-            Attempt::Done(result) => result,
+            Attempt::Sent => Ok(()),
+            Attempt::Failed(unsent) => Err(unsent),
             Attempt::MustQueue => self.enqueue(message),
         }
     }
@@ -139,13 +141,14 @@ impl Router {
         // Each sender keeps to one lane, an ordered stream within the connection to another node.
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         let queued_since = None;
-        match self.send(route, &binding.instance, message, lane, queued_since) {
+        match self.send_and_unlock(route, &binding.instance, message, lane, queued_since) {
+            Ok(()) => Attempt::Sent,
             Err(Unsent::Closed) => {
                 // The instance is exiting or unreachable, so the cast waits for the next one.
                 self.unbind(binding.instance.pid());
                 Attempt::MustQueue
             }
-            result => Attempt::Done(result),
+            Err(unsent) => Attempt::Failed(unsent),
         }
     }
 
@@ -189,7 +192,7 @@ impl Router {
         }
 
         route.enqueue(Queued { message: message.boxed(), metadata });
-        self.drive(route);
+        self.unlock_and_start_driver(route);
         Ok(())
     }
 

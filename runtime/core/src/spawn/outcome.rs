@@ -101,7 +101,7 @@ impl SpawnReply {
     /// Whether a success needs no further step, because the spawner is still on the stack and has set no option.
     #[inline]
     pub(crate) fn needs_no_answer(&self) -> bool {
-        matches!(self.answer, Answer::Returned) && !self.options.is_set()
+        matches!(self.answer, Answer::Returned) && !self.options.is_allocated()
     }
 
     /// Opens a channel for the outcome, if the spawner has none yet.

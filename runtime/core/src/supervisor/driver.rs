@@ -2,13 +2,19 @@
 //!
 //! Requests from callers and reports about children become inputs of the state machine (`self.state`). Its outputs are commands,
 //! such as starting a child, which this module performs. The result of a command comes back later as another report.
+//!
+//! The driver also keeps three things in step with the state machine:
+//! - *Addresses* ([`reservations`](super::reservations)): a child's names stay reserved while it restarts, so casts wait for it.
+//! - *Placement* ([`starting`](super::starting)): children are counted by node, so that new ones can be spread evenly.
+//! - *Singletons* ([`singletons`]): of the supervisors that have a child with the same cluster name, only one runs it.
 
 mod claims;
 mod deadlines;
+mod singletons;
 mod unit;
 
 use super::reports::Report;
-use super::{PendingReply, Supervisor, report_unfinished};
+use super::{PendingReply, Supervisor};
 use crate::actor::context::Cx;
 use crate::proto::supervision::{
     ChildKey, ExitCause, Input, Output, Request, RequestId, StopInput,
@@ -38,11 +44,7 @@ impl Supervisor {
         for report in self.reports.take() {
             match report {
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
-                Report::OwnerChanged(key) => {
-                    // This child is a singleton, and may be able to start now that its cluster name has changed hands.
-                    self.election.note_changed(key);
-                    self.start_standby_if_due(key, cx);
-                }
+                Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),
                 Report::FinishedElsewhere(key) => {
                     self.handle_input(Input::FinishedElsewhere { key }, cx);
                 }
@@ -57,16 +59,15 @@ impl Supervisor {
 
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
-        // These steps read the child's pid and status, which the input may erase.
+        // Look at the child first, or else the input may have erased its pid and status.
         let child = self.state.child_of(&input);
-        self.inherit_reservations(&input);
-        self.note_planned_stop(child, &input);
+        self.keep_addresses_of_descendants(child, &input);
 
         let mut outbox = Vec::new();
         self.state.handle(self.clock_origin.elapsed(), input, &mut outbox);
 
-        self.publish_decisions(child, &outbox, cx);
-        self.reports.set_wakes_on_start(self.is_start_report_urgent());
+        // Publish first, or else a start would be placed by outdated counts.
+        self.publish_state(child, &outbox, cx);
         for output in outbox {
             self.perform(output, cx);
         }
@@ -76,50 +77,36 @@ impl Supervisor {
         self.set_alarm(cx);
     }
 
-    /// Tells other supervisors and senders what the state machine has decided about `child` and its siblings.
-    ///
-    /// This precedes the outputs, so that a start is not placed by an outdated load, and a standby on another node does not wait
-    /// for a supervisor that is giving up.
-    fn publish_decisions(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
+    /// Updates everything that follows the state machine, after an input about `child`.
+    fn publish_state(&mut self, child: Option<ChildKey>, outbox: &[Output], cx: &Cx<Self>) {
         if self.state.is_shutting_down() {
-            // The actors above and below this supervisor see its status through `branch`.
+            // `branch` is what the actors above and below this supervisor see of it.
             self.branch.note_stopping();
         }
 
-        // A child that is no longer active does not count towards the load of its node.
-        if let Some(key) = child
-            && !self.is_active(key)
-        {
-            self.release_assignment(key);
-        }
-
-        // Other nodes learn that a singleton has exited for good through this supervisor's candidacy to run it, so the
-        // announcement precedes the withdrawal.
-        for output in outbox {
-            if let Output::Finished { key } = output {
-                self.announce_finished(*key);
-            }
-        }
-        self.withdraw_candidacy_if_unwanted(child);
-
-        // A child's addresses stay reserved while it is running or is going to start.
+        // Singletons first, or else the steps below would count on a cluster name for which this supervisor has stopped competing.
+        self.update_singletons(child, outbox);
         if let Some(key) = child {
-            self.update_reservations(key, cx.node());
+            self.update_placement(key);
+            self.update_addresses(key, cx.node());
         }
+
+        // A start reads this when it succeeds, which may be as soon as its output is performed.
+        self.reports.set_wakes_on_start(self.is_start_report_urgent());
     }
 
     /// Whether a successful start must wake the supervisor. If nothing depends on the start, its report can wait, which saves a
     /// wake-up for each restart.
     fn is_start_report_urgent(&self) -> bool {
         let Some(key) = self.state.deferrable_start() else { return true };
-        self.affects_election(key) || self.start_releases_reservations(key)
+        self.start_affects_singletons(key) || self.start_releases_addresses(key)
     }
 
     fn perform(&mut self, output: Output, cx: &Cx<Self>) {
         match output {
             Output::Start { key } => {
                 // This may be another child than the one that the input referred to.
-                self.update_reservations(key, cx.node());
+                self.update_addresses(key, cx.node());
                 self.start_child_task(key, cx);
             }
             Output::Cancel { key, shutdown } => {
@@ -128,7 +115,7 @@ impl Supervisor {
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
-            // `publish_decisions` has announced it.
+            // This is news for other nodes rather than a command. See `update_singletons`.
             Output::Finished { .. } => {}
             Output::Forget { key } => self.forget_child(key, cx),
             Output::Answer { request_id, answer } => {
@@ -145,12 +132,9 @@ impl Supervisor {
         let node = cx.node().name();
         let supervisor = cx.pid();
         if cause == ExitCause::Intensity {
+            // The supervisor has exceeded its restart limit.
             self.branch.note_given_up();
-            // The supervisor has exceeded its restart limit. If it is a singleton, its parent would take the reason
-            // `Shutdown` to mean that its work is done, and no standby would take over.
-            if let Some(cell) = cx.node().cell_of(supervisor.any()) {
-                report_unfinished(cell.core());
-            }
+            singletons::tell_parent_work_is_unfinished(cx);
             self.log_giving_up();
         }
 

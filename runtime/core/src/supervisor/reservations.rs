@@ -57,8 +57,15 @@ impl ChildRecord {
 }
 
 impl Supervisor {
-    /// Takes over the reservations of exited descendants. Call this before the state machine forgets a pid through `input`.
-    pub(super) fn inherit_reservations(&mut self, input: &Input) {
+    /// Keeps the addresses below an exited child reserved until that child has restarted. Call this before the state machine
+    /// handles `input`.
+    pub(super) fn keep_addresses_of_descendants(&mut self, child: Option<ChildKey>, input: &Input) {
+        self.inherit_reservations(input);
+        self.note_planned_stop(child, input);
+    }
+
+    /// Takes over the reservations of exited descendants, and drops those below a child that has restarted.
+    fn inherit_reservations(&mut self, input: &Input) {
         if let Input::Started { key, .. } = input
             && let Some(record) = self.records.get_mut(key)
             && let Some(all) = &mut record.reservations
@@ -89,7 +96,7 @@ impl Supervisor {
     }
 
     /// A branch that is stopped on purpose may be started again, so its casts keep their time even if it had given up.
-    pub(super) fn note_planned_stop(&mut self, child: Option<ChildKey>, input: &Input) {
+    fn note_planned_stop(&mut self, child: Option<ChildKey>, input: &Input) {
         let Some(key) = child else { return };
         let Some(record) = self.records.get_mut(&key) else { return };
         let Some(all) = &mut record.reservations else { return };
@@ -118,7 +125,7 @@ impl Supervisor {
     }
 
     /// Updates the reservations of a child. At the end of an operation, also updates those of its restart group.
-    pub(super) fn update_reservations(&mut self, key: ChildKey, node: &Node) {
+    pub(super) fn update_addresses(&mut self, key: ChildKey, node: &Node) {
         if self.state.is_shutting_down() {
             return;
         }

@@ -135,7 +135,7 @@ impl Supervisor {
     }
 
     /// Whether a successful start of this child may add a candidacy, or change or withdraw an existing one.
-    pub(super) fn affects_election(&self, key: ChildKey) -> bool {
+    pub(super) fn start_affects_singletons(&self, key: ChildKey) -> bool {
         let child = self.state.children().get(key);
         !self.watched_names.is_empty() || child.is_some_and(|child| child.rules.has_cluster_name)
     }

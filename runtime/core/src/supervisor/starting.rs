@@ -93,6 +93,13 @@ impl Supervisor {
         }
     }
 
+    /// Stops counting a child towards the load of its node, unless the child is active.
+    pub(super) fn update_placement(&mut self, key: ChildKey) {
+        if !self.is_active(key) {
+            self.release_assignment(key);
+        }
+    }
+
     /// Removes a child from the count of the node to which it was assigned.
     pub(super) fn release_assignment(&mut self, key: ChildKey) {
         let assignment = self.records.get_mut(&key).and_then(|record| record.assignment.take());

@@ -32,19 +32,11 @@ pub(super) struct TakenMessages<'a, A: Actor> {
     postponed: Outlined<Box<Postponed>>,
 }
 
-/// What [`TakenMessages::try_fast_path`] has found.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FastPath {
-    /// A message whose handler must run next.
-    MessageInFront,
-    /// An empty batch, with no stop request, gate, waiting sender or priority item to attend to.
-    Empty,
-    /// Anything that the fast path cannot decide.
-    Undecided,
-}
-
 /// What an actor's loop does next.
 pub(super) enum Next<M> {
+    /// Handle the message at the front of the batch. Carrying it here would copy it piecewise and then as a whole, which
+    /// stalls the processor for longer than a small handler takes.
+    FirstOfBatch,
     /// Handle this item. If it is an event, it is already in the form that the actor sees.
     Item(Item<M>),
     /// Handle nothing, because the item was postponed or is no longer wanted.
@@ -66,41 +58,23 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
         taken
     }
 
-    /// The fast path for nearly all messages. If the first item of the batch is a message that can be handled at once,
-    /// records that its handler begins.
-    ///
-    /// The message stays in the batch until it is passed to the handler. Returning it would copy it piecewise and then as a
-    /// whole, which stalls the processor for longer than a small handler takes.
-    #[inline]
-    pub(super) fn try_fast_path(&mut self, actor: &A, cell: &ActorCell<A>) -> FastPath {
-        if self.needs_checks(cell) || self.has_priority_items() {
-            return FastPath::Undecided;
+    /// Chooses the next step. If that runs a handler, records that the handler begins.
+    #[inline(always)]
+    pub(super) fn begin_next(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
+        // Nearly always, only the batch needs attention, and it is empty or begins with a message that can be handled at once.
+        if !self.needs_checks(cell) && !self.has_priority_items() {
+            let Some(item) = self.batch.front() else { return Next::RefillOrStop };
+            if let Item::Message(message) = item
+                && waits_for(actor, message).is_none()
+                && !A::is_given_up(message)
+            {
+                cell.mailbox.note_handled();
+                cell.activity.begin(A::method_index(message));
+                return Next::FirstOfBatch;
+            }
         }
 
-        let Some(item) = self.batch.front() else { return FastPath::Empty };
-        let Item::Message(message) = item else { return FastPath::Undecided };
-        if waits_for(actor, message).is_some() || A::is_given_up(message) {
-            return FastPath::Undecided;
-        }
-
-        cell.mailbox.note_handled();
-        cell.activity.begin(A::method_index(message));
-        FastPath::MessageInFront
-    }
-
-    /// Decides what to do when the fast path has begun no handler.
-    #[inline]
-    pub(super) fn take_slow_path(
-        &mut self,
-        fast_path: FastPath,
-        actor: &A,
-        cell: &ActorCell<A>,
-    ) -> Next<A::Message> {
-        // For an empty batch, `begin_next` would only repeat the checks of `try_fast_path`.
-        if fast_path == FastPath::Empty {
-            return Next::RefillOrStop;
-        }
-        self.begin_next(actor, cell)
+        self.begin_next_slow(actor, cell)
     }
 
     /// Whether there are events that a handler has scheduled to run next, or postponed messages.
@@ -119,9 +93,9 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
         }
     }
 
-    /// Leaves the messages before this is dropped.
+    /// Passes the unhandled messages on at once, instead of when this is dropped.
     #[cold]
-    pub(super) fn leave_all(&mut self) {
+    pub(super) fn leave_to_next_instance(&mut self) {
         self.dispose(|leftovers| leftovers.leave());
         self.postponed = Outlined::NONE;
     }
@@ -134,7 +108,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
 
     /// Takes the next item, and records which handler is about to run.
     #[inline(never)]
-    fn begin_next(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
+    fn begin_next_slow(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
         let next = if self.needs_checks(cell) {
             self.next_checked(actor, cell)
         } else if self.has_priority_items()

@@ -38,10 +38,10 @@ impl Router {
         let mut attempt = self.send_directly(message);
         loop {
             match attempt {
-                Attempt::Done(Ok(())) => return Ok(()),
-                Attempt::Done(Err(Unsent::Closed)) => return Err(CastError::NoProc),
-                Attempt::Done(Err(Unsent::Undeliverable(error))) => return Err(error),
-                Attempt::Done(Err(Unsent::Full | Unsent::QueueFull)) | Attempt::MustQueue => {}
+                Attempt::Sent => return Ok(()),
+                Attempt::Failed(Unsent::Closed) => return Err(CastError::NoProc),
+                Attempt::Failed(Unsent::Undeliverable(error)) => return Err(error),
+                Attempt::Failed(Unsent::Full | Unsent::QueueFull) | Attempt::MustQueue => {}
             }
 
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
@@ -51,10 +51,21 @@ impl Router {
                 return Err(CastError::NoProc);
             }
 
-            attempt = match self.send_or_enqueue(message) {
-                Err(Unsent::Full) => Attempt::Done(self.enqueue(message)),
-                other => Attempt::Done(other),
+            attempt = match self.send_or_enqueue_if_full(message) {
+                Ok(()) => Attempt::Sent,
+                Err(unsent) => Attempt::Failed(unsent),
             };
+        }
+    }
+
+    /// Like `send_or_enqueue`, but also queues a cast that finds the mailbox full.
+    fn send_or_enqueue_if_full(
+        self: &Arc<Self>,
+        message: &mut dyn AnyMessage,
+    ) -> Result<(), Unsent> {
+        match self.send_or_enqueue(message) {
+            Err(Unsent::Full) => self.enqueue(message),
+            other => other,
         }
     }
 

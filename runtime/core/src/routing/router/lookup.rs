@@ -215,7 +215,7 @@ impl Router {
 
         let (caller, admitted) = oneshot::channel();
         route.wait(Caller::Awaited(caller), Caller::is_closed);
-        self.drive(route);
+        self.unlock_and_start_driver(route);
         Access::Wait(admitted)
     }
 

@@ -161,7 +161,7 @@ impl Router {
         } else {
             route.on_returned(cast);
         }
-        self.drive(route);
+        self.unlock_and_start_driver(route);
     }
 }
 

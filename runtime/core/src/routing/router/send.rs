@@ -18,7 +18,7 @@ use crate::routing::wait_clock::Stamp;
 
 impl Router {
     /// Sends a cast to an instance, and unlocks the route. `accepted_at` is `None` if the cast has not been queued.
-    pub(in crate::routing) fn send(
+    pub(in crate::routing) fn send_and_unlock(
         self: &Arc<Self>,
         route: MutexGuard<'_, ActiveRoute>,
         to: &Instance,

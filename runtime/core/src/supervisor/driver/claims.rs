@@ -15,7 +15,7 @@ use crate::supervisor::child_record::ChildRecord;
 
 impl Supervisor {
     /// Whether a successful start of this child releases inherited reservations.
-    pub(super) fn start_releases_reservations(&self, key: ChildKey) -> bool {
+    pub(super) fn start_releases_addresses(&self, key: ChildKey) -> bool {
         self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
     }
 
