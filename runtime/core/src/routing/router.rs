@@ -67,7 +67,7 @@ pub(super) enum Mode {
 
 /// The outcome of an attempt to send a cast.
 pub(super) enum Attempt {
-    /// A mailbox or a connection has accepted the cast.
+    /// The cast was accepted.
     Sent,
     Failed(Unsent),
     /// No instance can take the cast yet.

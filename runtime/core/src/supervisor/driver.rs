@@ -84,7 +84,7 @@ impl Supervisor {
             self.branch.note_stopping();
         }
 
-        // Singletons first, or else the steps below would count on a cluster name for which this supervisor has stopped competing.
+        // Singletons first, or else the steps below would still see an election that this supervisor has left.
         self.update_singletons(child, outbox);
         if let Some(key) = child {
             self.update_placement(key);
