@@ -315,7 +315,8 @@ impl<A: Actor> Cx<A> {
     ///
     /// Use it in `init` for slow setup that should not delay the spawn.
     pub fn continue_with(&self, event: impl Event) {
-        self.common.started().next.lock().push_back(Info::new(event));
+        let info = Info::continuing(event, self.node());
+        self.common.started().next.lock().push_back(info);
         note_scheduled(Scheduled::Continuation);
     }
 

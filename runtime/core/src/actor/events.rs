@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::tasks::TaskDone;
 use crate::diagnostics::trace::TraceContext;
+use crate::drain::following::WorkToken;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -90,6 +91,8 @@ struct Inner {
     content: Content,
     /// The trace context of the message whose handler caused this event, if traces are enabled.
     follows: Option<Box<TraceContext>>,
+    /// Set if the event continues a handler whose work a drain follows.
+    token: Option<WorkToken>,
     concern: Option<Concern>,
 }
 
@@ -139,6 +142,18 @@ impl Info {
         Self::of(Content::Other(Box::new(event)))
     }
 
+    /// Wraps an event that continues the running handler.
+    pub(crate) fn continuing(event: impl Event, node: &Node) -> Self {
+        let mut info = Self::new(event);
+        info.0.token = WorkToken::current(node.own_peer());
+        info
+    }
+
+    #[inline]
+    pub(crate) fn token(&self) -> Option<&WorkToken> {
+        self.0.token.as_ref()
+    }
+
     /// Wraps an event that reports a failure.
     pub(crate) fn failure(event: impl Event) -> Self {
         let mut info = Self::new(event);
@@ -165,7 +180,7 @@ impl Info {
 
     fn of(content: Content) -> Self {
         let follows = TraceContext::current().map(Box::new);
-        Self(Box::new(Inner { content, follows, concern: None }))
+        Self(Box::new(Inner { content, follows, token: None, concern: None }))
     }
 
     /// Whether the event reports the failure of something on which the actor relies.

@@ -18,7 +18,6 @@ use taken::{FastPath, Next, TakenMessages};
 use crate::actor::cell::ActorCell;
 use crate::actor::context::{Continuation, Cx, finish_continuations};
 use crate::actor::{Actor, Result};
-use crate::diagnostics::trace;
 use crate::lazy::SmallReason;
 use crate::mailbox::Item;
 use crate::mailbox::queue::Queue;
@@ -61,7 +60,7 @@ pub(super) fn serve<'a, A: Actor>(
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                         Continuation::run(info, actor, taken.cx)?;
                     }
-                    Next::Item(Item::Info(info)) if trace::is_wanted_for::<A>(&info) => {
+                    Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
                         traced::info(actor, info, taken.cx, state.cell).await?;
                     }
                     Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,

@@ -4,7 +4,9 @@
 //! last holder on a node acknowledges the message to the node that sent it. So an acknowledgement means that everything which
 //! the message has caused is done, on every node. It waits for no other traffic and for no drain, so there are no cycles.
 //!
-//! Tasks, timers, events and the library's own actors take no token. [`remote`] passes tokens between nodes.
+//! A token expires at its drain's deadline, because actors on other nodes may pass it around for ever.
+//!
+//! Tasks, timers, streams and the library's own actors take no token. [`remote`] passes tokens between nodes.
 //!
 //! Source: Dijkstra and Scholten, "Termination detection for diffusing computations".
 
@@ -12,6 +14,7 @@ mod remote;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 pub(crate) use remote::UnfollowedCasts;
@@ -45,7 +48,7 @@ pub(crate) struct WorkToken(Arc<Creditor>);
 enum Creditor {
     OwnDrain { _generation: watch::Receiver<()> },
     Peer(remote::OwedAck),
-    Several { _tokens: Vec<WorkToken> },
+    Several(Vec<WorkToken>),
 }
 
 /// The token of a cast that waits in a router.
@@ -81,7 +84,7 @@ impl WorkToken {
             return Some(token);
         }
 
-        // The message may have arrived without a token, and be awaited since.
+        // A drain that began after the message arrived may have lent it a token.
         let serial = current_actor()?;
         let record = home.owner()?.cell(serial)?.into_record()?;
         if record.activity()?.is_handling_event() {
@@ -94,7 +97,20 @@ impl WorkToken {
         if tokens.len() <= 1 {
             return tokens.pop();
         }
-        Some(Self(Arc::new(Creditor::Several { _tokens: tokens })))
+        Some(Self(Arc::new(Creditor::Several(tokens))))
+    }
+
+    /// Returns how much longer a drain may wait for this token.
+    pub(crate) fn time_left(&self, node: &Node) -> Duration {
+        match &*self.0 {
+            Creditor::OwnDrain { .. } => node.drain_time_left(),
+            Creditor::Peer(ack) => ack.time_left(),
+            Creditor::Several(tokens) => Self::most_time_left(tokens, node),
+        }
+    }
+
+    fn most_time_left(tokens: &[Self], node: &Node) -> Duration {
+        tokens.iter().map(|token| token.time_left(node)).max().unwrap_or_default()
     }
 
     /// Runs a future whose messages carry the token.

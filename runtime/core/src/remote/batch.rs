@@ -137,7 +137,7 @@ impl Batch<'_> {
     #[inline(never)]
     fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
         let (header, tail) = split(envelope)?;
-        let Header::Followed { call, is_cast_to_pid } = header else {
+        let Header::Followed { call, time_left, is_cast_to_pid } = header else {
             return self.dispatch(header, check, tail);
         };
 
@@ -149,7 +149,8 @@ impl Batch<'_> {
             ));
         }
 
-        let token = self.session.source().from.accept_token(call, is_cast_to_pid);
+        let source = self.session.source();
+        let token = source.from.accept_token(source.node, call, time_left, is_cast_to_pid);
         WorkToken::sync_scope(Some(token), || self.dispatch(header, check, tail))
     }
 

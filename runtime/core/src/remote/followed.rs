@@ -38,15 +38,19 @@ impl Peer {
         token: &WorkToken,
         encode: PutPayload<'_>,
     ) -> Result<(), OutletError> {
-        let call = match self.owner() {
-            Some(node) if session.schemas.knows_extended_headers => node.next_call(),
-            Some(_) | None => return session.send(options.lane, options.class, encode),
+        let Some(node) = self.owner() else {
+            return session.send(options.lane, options.class, encode);
         };
+        let time_left = token.time_left(&node);
+        if time_left.is_zero() || !session.schemas.knows_extended_headers {
+            return session.send(options.lane, options.class, encode);
+        }
 
+        let call = node.next_call();
         let is_cast_to_pid = matches!(header, Header::Cast { .. });
         self.wait_for(call, Box::new(token.clone()));
         let outcome = session.send(options.lane, options.class, &mut |out| {
-            wire::put(&Header::Followed { call, is_cast_to_pid }, out.end())?;
+            wire::put(&Header::Followed { call, time_left, is_cast_to_pid }, out.end())?;
             encode(out)
         });
 

@@ -124,7 +124,9 @@ impl SessionIngress {
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
             Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
-            Header::AwaitCasts { call } => self.peer.on_await_casts(&self.node, call),
+            Header::AwaitCasts { call, time_left } => {
+                self.peer.on_await_casts(&self.node, call, time_left);
+            }
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }

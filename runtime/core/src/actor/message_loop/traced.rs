@@ -5,7 +5,7 @@ use crate::actor::context::Cx;
 use crate::actor::events::Info;
 use crate::actor::lifecycle::Core;
 use crate::actor::{Actor, Result};
-use crate::diagnostics::trace::{self, Within};
+use crate::diagnostics::trace;
 use crate::drain::following::WorkToken;
 use crate::mailbox::{Baggage, Traced};
 use crate::remote::carrier::BoxFuture;
@@ -36,14 +36,24 @@ fn with_baggage<'a>(
     handler
 }
 
-/// Handles an event in a span of its own.
+/// Whether the handler of an event needs a span or a token.
+#[inline]
+pub(super) fn has_baggage<A: Actor>(info: &Info) -> bool {
+    trace::is_wanted_for::<A>(info) || info.token().is_some()
+}
+
+/// Handles an event with its token, and in a span of its own if it is traced.
 pub(super) fn info<'a, A: Actor>(
     actor: &'a mut A,
     info: Info,
     cx: &'a mut Cx<A>,
     cell: &ActorCell<A>,
-) -> Within<'a, Result<()>> {
-    let trace = trace::of_event(cx.node(), info.follows());
-    let handler = actor.info(info, cx);
-    trace::within::<A, _>(trace, cell.core(), handler)
+) -> BoxFuture<'a, Result<()>> {
+    let mut baggage = Baggage { trace: None, token: info.token().cloned() };
+    if trace::is_wanted_for::<A>(&info) {
+        baggage.trace = Some(trace::of_event(cx.node(), info.follows()));
+    }
+
+    let handler = Box::pin(actor.info(info, cx));
+    with_baggage(baggage, cell.core(), A::IS_BUILT_IN, handler)
 }

@@ -6,8 +6,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::{Creditor, WorkToken};
 use crate::actor::cell::AnyCell;
@@ -15,6 +18,7 @@ use crate::actor::events::Info;
 use crate::drain::DrainMarker;
 use crate::error::CallError;
 use crate::node::Node;
+use crate::node::timers::saturating_add;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
@@ -32,12 +36,18 @@ pub(crate) struct UnfollowedCasts {
     tokens: Mutex<Vec<WorkToken>>,
 }
 
-/// Acknowledges a peer's work when it is dropped.
+/// Acknowledges a peer's work when it is dropped, or expires.
 #[derive(Debug)]
 pub(super) struct OwedAck {
-    peer: Arc<Peer>,
-    call: CallRef,
+    _held: oneshot::Sender<()>,
+    expires_at: Instant,
     pub(super) is_cast_to_pid: bool,
+}
+
+impl OwedAck {
+    pub(super) fn time_left(&self) -> Duration {
+        self.expires_at.saturating_duration_since(Instant::now())
+    }
 }
 
 impl UnfollowedCasts {
@@ -99,28 +109,54 @@ impl Peer {
             let connected = self.ask(&node, LaneKey::RETURNS, |call| Header::Flush { call });
             node.timeout(STALL_TIMEOUT, connected).await;
         }
-        let _tokens = std::mem::take(&mut *self.unfollowed.tokens.lock());
+        let tokens = std::mem::take(&mut *self.unfollowed.tokens.lock());
 
         // The question must not overtake the casts.
         let is_flushed = node.timeout(STALL_TIMEOUT, self.flush_lanes(&node)).await.is_some();
         if is_flushed && self.knows_extended_headers() {
-            let _ = self.ask(&node, LaneKey::RETURNS, |call| Header::AwaitCasts { call }).await;
+            let time_left = WorkToken::most_time_left(&tokens, &node);
+            let answer =
+                self.ask(&node, LaneKey::RETURNS, |call| Header::AwaitCasts { call, time_left });
+            let _ = answer.await;
         }
     }
 }
 
 /// The receiver's side.
 impl Peer {
-    /// Returns a token whose last holder answers `call`.
-    pub(crate) fn accept_token(self: &Arc<Self>, call: CallRef, is_cast_to_pid: bool) -> WorkToken {
+    /// Returns a token whose last holder answers `call`. After `time_left`, it is answered in any case.
+    pub(crate) fn accept_token(
+        self: &Arc<Self>,
+        node: &Node,
+        call: CallRef,
+        time_left: Duration,
+        is_cast_to_pid: bool,
+    ) -> WorkToken {
         self.following.reason_count.fetch_add(1, Ordering::SeqCst);
-        let ack = OwedAck { peer: Arc::clone(self), call, is_cast_to_pid };
+
+        // A task sends the answer, because a token may be dropped under the lock of a mailbox or a route.
+        let (held, dropped) = oneshot::channel();
+        let released = node.timeout(time_left, dropped);
+        let peer = Arc::clone(self);
+        node.run(async move {
+            released.await;
+            peer.following.reason_count.fetch_sub(1, Ordering::SeqCst);
+            peer.acknowledge(call);
+        });
+
+        let expires_at = saturating_add(Instant::now(), time_left);
+        let ack = OwedAck { _held: held, expires_at, is_cast_to_pid };
         WorkToken(Arc::new(Creditor::Peer(ack)))
     }
 
     /// Handles [`Header::AwaitCasts`].
-    pub(crate) fn on_await_casts(self: &Arc<Self>, node: &Node, call: CallRef) {
-        let token = self.accept_token(call, false);
+    pub(crate) fn on_await_casts(
+        self: &Arc<Self>,
+        node: &Node,
+        call: CallRef,
+        time_left: Duration,
+    ) {
+        let token = self.accept_token(node, call, time_left, false);
         let peer = Arc::clone(self);
         let own = node.clone();
         node.run(async move {
@@ -141,17 +177,5 @@ impl Peer {
         if let Some(lent) = record.mailbox().lend_token(self, token, activity) {
             record.mailbox().push_info(Info::new(DrainMarker::Followed { _token: lent }));
         }
-    }
-}
-
-impl Drop for OwedAck {
-    fn drop(&mut self) {
-        self.peer.following.reason_count.fetch_sub(1, Ordering::SeqCst);
-
-        // A task sends the answer, because a token may be dropped under the lock of a mailbox or a route.
-        let Some(node) = self.peer.owner() else { return };
-        let peer = Arc::clone(&self.peer);
-        let call = self.call;
-        node.run(async move { peer.acknowledge(call) });
     }
 }

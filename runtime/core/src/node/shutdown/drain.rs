@@ -271,7 +271,8 @@ impl Node {
             let step = *self.0.progress.step.lock();
             if is_last {
                 let busy = busy_types(&self.program_actors());
-                tracing::warn!(target: LOG_TARGET, %node, phase, step, busy, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
+                let awaited_nodes = self.awaited_nodes();
+                tracing::warn!(target: LOG_TARGET, %node, phase, step, busy, awaited_nodes, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` or the grace period to give them more time");
             } else {
                 tracing::info!(target: LOG_TARGET, %node, phase, step, "a phase of the drain is late; its work continues during the next phase");
             }
@@ -282,6 +283,18 @@ impl Node {
             true
         };
         first(finish, cut_off).await
+    }
+
+    /// Names the nodes that owe an answer, for the log, if the drain waits for work on other nodes.
+    fn awaited_nodes(&self) -> Option<String> {
+        if !self.has_remote_work() {
+            return None;
+        }
+
+        let mut peers = self.routing_peers();
+        peers.retain(|peer| peer.awaited() > 0);
+        let names: Vec<_> = peers.iter().map(|peer| peer.instance().node.as_str()).collect();
+        Some(names.join(", "))
     }
 
     /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they

@@ -18,6 +18,9 @@ type Route = Vec<Pid<Station>>;
 #[derive(Debug)]
 struct Tick(Pid<Station>);
 
+#[derive(Debug)]
+struct Resume(Route);
+
 struct Station {
     tally: Arc<Tally>,
     time: Duration,
@@ -40,6 +43,23 @@ impl Station {
         cx.then(sleep(self.time), |_, (), cx| {
             Ok(cx.node().keyed::<Self>("stations").get("x").pass(route)?)
         });
+    }
+
+    #[cast]
+    fn pass_in_event(&self, route: Route, cx: &mut Cx<Self>) {
+        cx.continue_with(Resume(route));
+    }
+
+    #[info]
+    async fn resume(&self, resume: Resume) {
+        sleep(self.time).await;
+        self.forward(resume.0);
+    }
+
+    #[cast]
+    async fn bounce(&self, other: Pid<Self>, cx: &mut Cx<Self>) {
+        sleep(self.time).await;
+        let _ = other.bounce(cx.pid());
     }
 
     #[cast]
@@ -136,6 +156,40 @@ fn work_is_followed_through_a_continuation_and_a_key_that_starts() {
         drop(requests);
         a.shutdown().await;
         assert_eq!(tally.hops.load(SeqCst), 1);
+    });
+}
+
+#[test]
+fn work_is_followed_through_an_event_that_continues_its_handler() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let tally = Arc::default();
+        let home = station(&a, &tally, ms(10)).await;
+        let relay = a.pid::<Station>(station(&b, &tally, secs(1)).await.any());
+
+        let requests = a.drain_with_requests();
+        relay.pass_in_event(vec![home]).unwrap();
+        drop(requests);
+        a.shutdown().await;
+        assert_eq!(tally.hops.load(SeqCst), 1);
+    });
+}
+
+#[test]
+fn other_nodes_stop_following_endless_work_after_the_deadline() {
+    simulate(async |world| {
+        let [a, b, c] =
+            mesh(&world, ["a", "b", "c"], |builder| builder.drain_within(secs(2))).await;
+        let left = station(&b, &Arc::default(), ms(100)).await;
+        let right = station(&c, &Arc::default(), ms(100)).await;
+
+        let requests = a.drain_with_requests();
+        a.pid::<Station>(left.any()).bounce(right).unwrap();
+        drop(requests);
+        a.shutdown().await;
+
+        sleep(secs(1)).await;
+        assert_eq!(b.answers_awaited() + c.answers_awaited(), 0);
     });
 }
 
