@@ -79,7 +79,7 @@ pub(crate) struct DeferredReplies {
     pub(crate) has_late_continuation: bool,
     /// Whether the actor is draining, and has had only continuations left.
     pub(crate) awaits_continuations: bool,
-    /// Holds back the timers of such an actor, so that they cannot start one continuation after another.
+    /// Holds back the timers and streams of such an actor, so that they cannot start one continuation after another.
     pub(crate) hold: Hold,
     /// Until when a draining actor reads the ready items of its streams. It is set when the drain first finds any.
     pub(crate) reads_items_until: Option<Instant>,

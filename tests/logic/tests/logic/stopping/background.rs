@@ -62,10 +62,13 @@ fn timers_that_start_tasks_or_continuations_do_not_hold_up_a_drain() {
 }
 
 #[test]
-fn timers_whose_continuations_overlap_do_not_keep_a_drained_actor_running() {
+fn timers_and_streams_whose_continuations_overlap_do_not_keep_a_drained_actor_running() {
     let beginnings: [fn(&mut Cx<Source>); 2] = [
         |cx| _ = cx.send_every(ms(100), || Cue::Continuation),
-        |cx| _ = cx.stream(stream::repeat(ms(100)).then(sleep).map(|()| Cue::Continuation)),
+        |cx| {
+            _ = cx
+                .stream(stream::repeat(ms(100)).take(1000).then(sleep).map(|()| Cue::Continuation))
+        },
     ];
     for begin in beginnings {
         simulate(async |world| {
@@ -79,6 +82,21 @@ fn timers_whose_continuations_overlap_do_not_keep_a_drained_actor_running() {
             assert!(node.problems().is_empty(), "{:?}", node.problems());
         });
     }
+}
+
+#[test]
+fn a_shutdown_drops_no_continuation_of_a_steady_stream() {
+    simulate(async |world| {
+        let node = draining(&world).await;
+        start_source(&node, stage(&node, &Arc::default()).await, |cx| {
+            cx.stream(stream::repeat(ms(100)).then(sleep).map(|()| Cue::Continuation));
+        })
+        .await;
+        sleep(secs(1)).await;
+
+        node.shutdown_within(secs(30)).await;
+        assert!(node.problems().is_empty(), "{:?}", node.problems());
+    });
 }
 
 #[test]

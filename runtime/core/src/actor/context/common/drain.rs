@@ -9,6 +9,7 @@ use super::Common;
 use crate::actor::cell::ActorRecord;
 use crate::actor::events::Info;
 use crate::actor::lifecycle::Core;
+use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::ActorTimers;
 use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::diagnostics::activity::Activity;
@@ -16,7 +17,8 @@ use crate::diagnostics::problems::Problem;
 use crate::drain::quiescence::Scope;
 use crate::drain::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};
 use crate::hosting::handoff::Handoff;
-use crate::node::timers::saturating_add;
+use crate::node::timers::{TimerAction, saturating_add};
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::stop::Finding;
 use crate::reason::ExitReason;
 
@@ -74,7 +76,8 @@ impl Common {
             extras.is_exiting = true;
         }
 
-        if self.has_ready_items() && Instant::now() < self.end_of_reading() {
+        if self.has_ready_items() && !self.holds_streams() && Instant::now() < self.end_of_reading()
+        {
             cell.mailbox().push_info(Info::new(CheckDrained));
         } else if self.awaits_replies() {
             self.check_after_replies(cell);
@@ -214,10 +217,24 @@ impl Common {
             && cell.fill().postponed == 0
     }
 
-    /// If the event is that of a timer, delays it and returns `true`.
+    /// Whether a drained actor stays only for its continuations, while its events keep starting new ones. It had read all ready
+    /// items before, so it need not take those that have arrived since.
+    fn holds_streams(&self) -> bool {
+        self.owed().is_some_and(|owed| owed.hold.is_active())
+    }
+
+    /// Delays the event of a timer or of a held stream, and returns any other event.
     #[cold]
-    pub(super) fn hold_back(&self, info: &Info) -> bool {
-        self.timers().is_some_and(|timers| timers.hold_back(info))
+    pub(super) fn hold_back(&self, cell: &dyn ActorRecord, info: Info) -> Option<Info> {
+        if info.is::<StreamMarker>() && self.holds_streams() {
+            let cell = self.node.cell(cell.core().pid().serial())?;
+            let requeue = TimerAction::Run(Box::new(move || cell.push_info(info)));
+            self.node.set_timer(Instant::now() + RECHECK_INTERVAL, requeue);
+            return None;
+        }
+
+        let is_held = self.timers().is_some_and(|timers| timers.hold_back(&info));
+        if is_held { None } else { Some(info) }
     }
 
     /// Reports the work outside of the mailbox to a watch, and keeps its marker until the actor has sent the replies that it owes.
