@@ -140,7 +140,10 @@ impl dyn AnyCell {
     /// Handles a signal that has arrived at `node`.
     pub(crate) fn on_signal(&self, node: &Node, signal: Signal) {
         match signal {
-            Signal::Stop { reason } => self.stop(reason),
+            Signal::Stop { reason } => {
+                self.core().limit_stop_by_default();
+                self.stop(reason);
+            }
             Signal::Drain { reason } => self.drain(reason),
             Signal::Kill => self.core().kill(ExitReason::Killed),
             Signal::Link { .. }

@@ -205,6 +205,7 @@ impl Node {
         let signalled = children.inspect(|child| {
             // The link would kill a helper, but a shutdown lets every actor run `terminate`.
             if *reason == ExitReason::Shutdown && self.is_closing() && self.is_helper(child) {
+                child.core().limit_stop(SHUTDOWN_GRACE);
                 child.stop(ExitReason::Shutdown);
             } else {
                 child.on_signal(self, exit.clone());
@@ -231,6 +232,8 @@ impl Node {
             Some(Shutdown::After(time)) => time,
             Some(Shutdown::Infinity) | None => return,
         };
+        child.limit_stop(time);
+
         let Some(cell) = self.cell_of(child.pid()) else { return };
         let exited = self.timeout_from_now(time, child.when_exited());
         self.run(async move {

@@ -85,6 +85,11 @@ impl Config {
     }
 
     #[call]
+    async fn start_helper(&self, cx: &mut Cx<Self>) -> Pid<Self> {
+        cx.spawn::<Self>(Steps::default()).linked().await.unwrap()
+    }
+
+    #[call]
     fn ask_all(&self, other: Pid<Self>, cx: &mut Cx<Self>) {
         let named = cx.node().get::<Self>("slow");
         let absent = cx.node().get::<Self>("absent");
@@ -237,13 +242,16 @@ async fn a_stop_without_a_limit_cuts_off_endless_continuations() {
 
 #[tokio::test(start_paused = true)]
 async fn a_running_handler_counts_towards_the_time_of_a_stop() {
-    for stopped in ["supervisor", "actor", "node"] {
+    for stopped in ["supervisor", "signal", "actor", "node", "parent"] {
         let node = Node::local().await.unwrap();
         let top = Supervisor::dynamic().start(&node).await.unwrap();
-        let config: Pid<Config> = if stopped == "supervisor" {
-            node.pid(&top.start_child(spec::<Config>(Steps::default())).await.unwrap())
-        } else {
-            node.spawn::<Config>(Steps::default()).await.unwrap()
+        let root = node.spawn::<Config>(Steps::default()).await.unwrap();
+        let config: Pid<Config> = match stopped {
+            "supervisor" | "signal" => {
+                node.pid(&top.start_child(spec::<Config>(Steps::default())).await.unwrap())
+            }
+            "parent" => root.start_helper().await.unwrap(),
+            _ => root,
         };
         let down = node.monitor(&config);
         config.hang(false).unwrap();
@@ -252,6 +260,10 @@ async fn a_running_handler_counts_towards_the_time_of_a_stop() {
 
         if stopped == "actor" {
             node.stop_within(&config, ExitReason::Shutdown, secs(2)).await;
+        } else if stopped == "signal" {
+            // A supervisor on another node sends this, and kills the child after its `shutdown` time.
+            node.stop(&config, ExitReason::Shutdown);
+            timeout(secs(5), node.monitor(&config)).await.unwrap();
         } else {
             node.shutdown().await;
         }

@@ -10,6 +10,7 @@ use crate::drain::time_before_terminate;
 use crate::drain::unit::Drained;
 use crate::hosting::handoff::{Busy, Handoff};
 use crate::node::timers::saturating_add;
+use crate::proto::supervision::Shutdown;
 
 impl Core {
     pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
@@ -64,6 +65,15 @@ impl Core {
         let mut lifecycle = self.lifecycle.lock();
         if lifecycle.extras.finish_by.is_none_or(|known| end < known) {
             lifecycle.extras.finish_by = Some(end);
+        }
+    }
+
+    /// Limits a stop to the child's `shutdown` time, unless it has a limit. A supervisor on another node cannot set one.
+    pub(crate) fn limit_stop_by_default(&self) {
+        if let Some(Shutdown::After(time)) = self.shutdown()
+            && self.finish_by().is_none()
+        {
+            self.limit_stop(time);
         }
     }
 
