@@ -8,6 +8,7 @@
 #![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 
 mod changes;
+mod stem;
 
 use std::hint::black_box;
 use std::slice::Iter;
@@ -15,6 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use smallvec::{Array, SmallVec};
+
+use self::stem::Stem;
 
 /// The maximum number of items in a leaf, or children in a branch. A change to a shared tree copies this many pointers on each level.
 /// With twice as many, a change takes a third longer, and a lookup is hardly faster.
@@ -81,13 +84,15 @@ type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 #[derive(Debug, Clone)]
 struct Node<T> {
     revision: u64,
+    /// The prefixes in `content` are those that follow this stem.
+    stem: Stem,
     content: Content<T>,
 }
 
 #[derive(Debug, Clone)]
 #[expect(clippy::large_enum_variant, reason = "a leaf of rows is about as large as a branch")]
 enum Content<T> {
-    /// Each item, paired with the [`key_prefix`] of its key.
+    /// Each item, paired with the prefix of its key.
     Leaf(Slots<(u64, T)>),
     Branch(Branch<T>),
 }
@@ -97,7 +102,7 @@ struct Branch<T> {
     height: u8,
     /// The keys of child `n + 1` begin at separator `n`. Most copies of a branch share its separators.
     separators: Arc<Vec<Separator>>,
-    /// The [`key_prefix`] of each separator.
+    /// The prefix of each separator.
     prefixes: SmallVec<[u64; WIDTH_MAX]>,
     children: Slots<Arc<Node<T>>>,
 }
@@ -114,20 +119,19 @@ pub fn key_prefix(key: &[u8]) -> u64 {
     }
 }
 
-/// The indices whose key prefix equals that of `key`.
+/// The indices whose key prefix is `wanted`.
 fn prefix_range<S>(
     slots: &[S],
     prefix_of: impl Fn(&S) -> u64,
-    key: &[u8],
+    wanted: u64,
 ) -> std::ops::Range<usize> {
-    let wanted = key_prefix(key);
     // A linear scan instead of a binary search lets the processor load the node's cache lines in parallel.
     let first = slots.iter().filter(|slot| prefix_of(slot) < wanted).count();
     first..first + slots[first..].iter().take_while(|slot| prefix_of(slot) == wanted).count()
 }
 
-fn find<T: Item>(items: &[(u64, T)], key: &[u8]) -> Result<usize, usize> {
-    let candidates = prefix_range(items, |(prefix, _)| *prefix, key);
+fn find<T: Item>(items: &[(u64, T)], stem: &Stem, key: &[u8]) -> Result<usize, usize> {
+    let candidates = prefix_range(items, |(prefix, _)| *prefix, stem.prefix_of(key));
     let found = items[candidates.clone()].binary_search_by(|(_, item)| item.key().cmp(key));
     found.map(|at| candidates.start + at).map_err(|at| candidates.start + at)
 }
@@ -144,7 +148,11 @@ fn make_mut<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) 
 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
-        let root = Arc::new(Node { revision: 0, content: Content::Leaf(Slots::new()) });
+        let root = Arc::new(Node {
+            revision: 0,
+            stem: Stem::default(),
+            content: Content::Leaf(Slots::new()),
+        });
         Self { root, len: 0, last_revision: Arc::default() }
     }
 }
@@ -168,8 +176,8 @@ impl<T: Item> Tree<T> {
         let mut node = &*self.root;
         loop {
             match &node.content {
-                Content::Leaf(items) => return Some(&items[find(items, key).ok()?].1),
-                Content::Branch(branch) => node = &branch.children[branch.find(key)],
+                Content::Leaf(items) => return Some(&items[find(items, &node.stem, key).ok()?].1),
+                Content::Branch(branch) => node = &branch.children[branch.find(&node.stem, key)],
             }
         }
     }
@@ -179,10 +187,13 @@ impl<T: Item> Tree<T> {
         let mut revisions = self.reserve_revisions();
         let mut node = &mut self.root;
         loop {
-            match &mut make_mut(node, &mut revisions).content {
-                Content::Leaf(items) => return find(items, key).ok().map(|at| &mut items[at].1),
+            let Node { stem, content, .. } = make_mut(node, &mut revisions);
+            match content {
+                Content::Leaf(items) => {
+                    return find(items, stem, key).ok().map(|at| &mut items[at].1);
+                }
                 Content::Branch(branch) => {
-                    let at = branch.find(key);
+                    let at = branch.find(stem, key);
                     node = &mut branch.children[at];
                 }
             }
@@ -215,7 +226,8 @@ impl<T: Item> Tree<T> {
                 children: [Arc::clone(&self.root), right].into_iter().collect(),
                 separators: Arc::new(vec![separator]),
             });
-            self.root = Arc::new(Node { revision: revisions.next(), content });
+            self.root =
+                Arc::new(Node { revision: revisions.next(), stem: Stem::default(), content });
         }
         self.len += usize::from(before.is_none());
         before
@@ -247,12 +259,12 @@ impl<T: Item> Tree<T> {
         loop {
             match &node.content {
                 Content::Leaf(items) => {
-                    let at = find(items, key).unwrap_or_else(|at| at);
+                    let at = find(items, &node.stem, key).unwrap_or_else(|at| at);
                     path.push((Arc::clone(node), at));
                     return Cursor { path };
                 }
                 Content::Branch(branch) => {
-                    let at = branch.find(key);
+                    let at = branch.find(&node.stem, key);
                     path.push((Arc::clone(node), at + 1));
                     node = &branch.children[at];
                 }
@@ -305,9 +317,11 @@ impl<T: Item> Node<T> {
         later: &mut Vec<Iter<'a, Arc<Self>>>,
     ) -> Iter<'a, (u64, T)> {
         match &self.content {
-            Content::Leaf(items) => items[find(items, key).unwrap_or_else(|at| at)..].iter(),
+            Content::Leaf(items) => {
+                items[find(items, &self.stem, key).unwrap_or_else(|at| at)..].iter()
+            }
             Content::Branch(branch) => {
-                let at = branch.find(key);
+                let at = branch.find(&self.stem, key);
                 later.push(branch.children[at + 1..].iter());
                 branch.children[at].descend(key, later)
             }
@@ -324,27 +338,74 @@ impl<T: Item> Node<T> {
 
     fn insert(&mut self, item: T, revisions: &mut Revisions) -> Option<T> {
         match &mut self.content {
-            Content::Leaf(items) => match find(items, item.key()) {
+            Content::Leaf(items) => match find(items, &self.stem, item.key()) {
                 Ok(at) => Some(std::mem::replace(&mut items[at].1, item)),
                 Err(at) => {
-                    items.insert(at, (key_prefix(item.key()), item));
+                    let prefix = self.stem.prefix_of(item.key());
+                    let mut neighbours = items[at.saturating_sub(1)..].iter().take(2);
+                    let is_tied = neighbours.any(|(other, _)| *other == prefix);
+                    items.insert(at, (prefix, item));
+                    if is_tied {
+                        self.fit_stem();
+                    }
                     None
                 }
             },
             Content::Branch(branch) => {
-                let at = branch.find(item.key());
-                let before = make_mut(&mut branch.children[at], revisions).insert(item, revisions);
-                branch.split_child(at, revisions);
+                let at = branch.find(&self.stem, item.key());
+                let child = make_mut(&mut branch.children[at], revisions);
+                let before = child.insert(item, revisions);
+                if child.width() > WIDTH_MAX {
+                    branch.split_child(&self.stem, at, revisions);
+                    self.fit_stem();
+                }
                 before
+            }
+        }
+    }
+
+    /// Chooses the longest stem that all keys have, unless the prefixes already tell the keys apart.
+    fn fit_stem(&mut self) {
+        let stem = match &self.content {
+            Content::Leaf(items) => {
+                if items.is_sorted_by(|(one, _), (next, _)| one < next) {
+                    return;
+                }
+                Stem::between(items[0].1.key(), items[items.len() - 1].1.key())
+            }
+            Content::Branch(Branch { prefixes, separators, .. }) => {
+                if prefixes.is_sorted_by(|one, next| one < next) {
+                    return;
+                }
+                Stem::between(&separators[0], &separators[separators.len() - 1])
+            }
+        };
+        self.set_stem(stem);
+    }
+
+    fn set_stem(&mut self, stem: Stem) {
+        if stem == self.stem {
+            return;
+        }
+
+        self.stem = stem;
+        match &mut self.content {
+            Content::Leaf(items) => {
+                for (prefix, item) in items {
+                    *prefix = stem.prefix_of(item.key());
+                }
+            }
+            Content::Branch(Branch { prefixes, separators, .. }) => {
+                *prefixes = separators.iter().map(|separator| stem.prefix_of(separator)).collect();
             }
         }
     }
 
     fn remove(&mut self, key: &[u8], revisions: &mut Revisions) -> Option<T> {
         match &mut self.content {
-            Content::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
+            Content::Leaf(items) => find(items, &self.stem, key).ok().map(|at| items.remove(at).1),
             Content::Branch(branch) => {
-                let at = branch.find(key);
+                let at = branch.find(&self.stem, key);
                 let removed = make_mut(&mut branch.children[at], revisions).remove(key, revisions);
                 if branch.children[at].width() < WIDTH_MIN {
                     let left = at.saturating_sub(1);
@@ -352,7 +413,7 @@ impl<T: Item> Node<T> {
                     let separator = Arc::make_mut(&mut branch.separators).remove(left);
                     branch.prefixes.remove(left);
                     make_mut(&mut branch.children[left], revisions).append(separator, right);
-                    branch.split_child(left, revisions);
+                    branch.split_child(&self.stem, left, revisions);
                 }
                 removed
             }
@@ -385,30 +446,37 @@ impl<T: Item> Node<T> {
                 (separators.pop()?, Content::Branch(right))
             }
         };
-        Some((separator, Arc::new(Self { revision: revisions.next(), content })))
+
+        let mut right = Self { revision: revisions.next(), stem: self.stem, content };
+        self.fit_stem();
+        right.fit_stem();
+        Some((separator, Arc::new(right)))
     }
 
-    fn append(&mut self, separator: Separator, right: Self) {
+    fn append(&mut self, separator: Separator, mut right: Self) {
+        right.set_stem(self.stem);
         match (&mut self.content, right.content) {
             (Content::Leaf(items), Content::Leaf(more)) => items.extend(more),
             (Content::Branch(branch), Content::Branch(more)) => {
-                branch.prefixes.extend([key_prefix(&separator)].into_iter().chain(more.prefixes));
+                branch.prefixes.push(self.stem.prefix_of(&separator));
+                branch.prefixes.extend(more.prefixes);
                 let separators = [separator].into_iter().chain(more.separators.iter().cloned());
                 Arc::make_mut(&mut branch.separators).extend(separators);
                 branch.children.extend(more.children);
             }
             _ => unreachable!("neighbours have the same height"),
         }
+        self.fit_stem();
     }
 
     fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
         match &self.content {
             Content::Leaf(items) => {
-                let place = |key| find(items, key).unwrap_or_else(|at| at);
+                let place = |key| find(items, &self.stem, key).unwrap_or_else(|at| at);
                 items[..key.map_or(items.len(), place)].last().map(|(_, item)| item)
             }
             Content::Branch(branch) => {
-                let at = key.map_or(branch.prefixes.len(), |key| branch.find(key));
+                let at = key.map_or(branch.prefixes.len(), |key| branch.find(&self.stem, key));
                 let before = || branch.children[..at].last()?.last_before(None);
                 branch.children[at].last_before(key).or_else(before)
             }
@@ -418,8 +486,8 @@ impl<T: Item> Node<T> {
 
 impl<T: Item> Branch<T> {
     /// The index of the child that a key belongs in.
-    fn find(&self, key: &[u8]) -> usize {
-        let candidates = prefix_range(&self.prefixes, |prefix| *prefix, key);
+    fn find(&self, stem: &Stem, key: &[u8]) -> usize {
+        let candidates = prefix_range(&self.prefixes, |prefix| *prefix, stem.prefix_of(key));
         // Avoid a cache miss on the separators when no prefix matches.
         if candidates.is_empty() {
             return candidates.start;
@@ -428,13 +496,13 @@ impl<T: Item> Branch<T> {
             + self.separators[candidates].partition_point(|separator| **separator <= *key)
     }
 
-    fn split_child(&mut self, at: usize, revisions: &mut Revisions) {
+    fn split_child(&mut self, stem: &Stem, at: usize, revisions: &mut Revisions) {
         let is_last = at + 1 == self.children.len();
         if self.children[at].width() > WIDTH_MAX
             && let Some((separator, right)) =
                 make_mut(&mut self.children[at], revisions).split(is_last, revisions)
         {
-            self.prefixes.insert(at, key_prefix(&separator));
+            self.prefixes.insert(at, stem.prefix_of(&separator));
             Arc::make_mut(&mut self.separators).insert(at, separator);
             self.children.insert(at + 1, right);
         }

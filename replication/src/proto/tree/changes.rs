@@ -35,14 +35,14 @@ impl<T: Item> Tree<T> {
                 }
                 (Some(Part::Node(node)), _) => expand(&mut old, node),
                 (_, Some(Part::Node(node))) => expand(&mut new, node),
-                (Some(Part::Item(_, item)), None) => visit(old.pop().map(|_| item), None),
-                (None, Some(Part::Item(_, item))) => visit(None, new.pop().map(|_| item)),
+                (Some(Part::Item(item)), None) => visit(old.pop().map(|_| item), None),
+                (None, Some(Part::Item(item))) => visit(None, new.pop().map(|_| item)),
                 // Most rows of a changed leaf are shared, and comparing their keys would miss the cache.
-                (Some(Part::Item(_, one)), Some(Part::Item(_, other))) if one.is_shared(other) => {
+                (Some(Part::Item(one)), Some(Part::Item(other))) if one.is_shared(other) => {
                     let _ = (old.pop(), new.pop());
                 }
-                (Some(Part::Item(old_prefix, one)), Some(Part::Item(new_prefix, other))) => {
-                    match old_prefix.cmp(&new_prefix).then_with(|| one.key().cmp(other.key())) {
+                (Some(Part::Item(one)), Some(Part::Item(other))) => {
+                    match one.key().cmp(other.key()) {
                         Ordering::Less => visit(old.pop().map(|_| one), None),
                         Ordering::Greater => visit(None, new.pop().map(|_| other)),
                         Ordering::Equal => {
@@ -61,7 +61,7 @@ impl<T: Item> Tree<T> {
 /// What is left to compare of a tree.
 enum Part<'a, T> {
     Node(&'a Arc<Node<T>>),
-    Item(u64, &'a T),
+    Item(&'a T),
 }
 
 impl<T> Copy for Part<'_, T> {}
@@ -77,7 +77,7 @@ fn expand<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
     parts.pop();
     match &node.content {
         Content::Leaf(items) => {
-            parts.extend(items.iter().rev().map(|(prefix, item)| Part::Item(*prefix, item)));
+            parts.extend(items.iter().rev().map(|(_, item)| Part::Item(item)));
         }
         Content::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
     }

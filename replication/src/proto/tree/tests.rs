@@ -14,11 +14,12 @@ impl Item for (Vec<u8>, u64) {
     }
 }
 
-/// Short keys, and long ones whose first eight bytes are the same.
+/// Short keys, and long ones that begin alike, some for longer than a stem.
 fn key(random: &mut u64, count: u64) -> Vec<u8> {
     let number = (splitmix64(random) % count).to_be_bytes();
     let skipped = number.iter().take_while(|byte| **byte == 0).count();
-    [&b"the same"[..usize::from(number[7] & 1) * 8], &number[skipped..]].concat()
+    let start = b"many keys begin with the very same bytes";
+    [&start[..usize::from(number[7] % 6) * 8], &number[skipped..]].concat()
 }
 
 /// Goal: the tree behaves like a `BTreeMap` while it grows and shrinks, and its clones do not change.
@@ -62,6 +63,25 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
         let height = u32::from(tree.root.height());
         assert!(height == 0 || tree.len() >= 2 * WIDTH_MIN.pow(height), "the tree has shrunk");
     }
+}
+
+#[test]
+fn prefixes_keep_the_order_of_keys_under_any_stem() {
+    let keys: [&[u8]; 8] = [b"", b"a", b"ab", b"ab\0", b"abc", b"abcdefghijkl", b"ac", &[255; 40]];
+    for key in keys {
+        let stem = Stem::between(key, key);
+        assert!(keys.map(|key| stem.prefix_of(key)).is_sorted(), "{stem:?}");
+    }
+}
+
+#[test]
+fn keys_that_begin_alike_get_different_prefixes() {
+    let mut tree = Tree::default();
+    for number in 0..200 {
+        tree.insert((format!("the wallet {number:03}").into_bytes(), 0));
+    }
+    let Content::Branch(root) = &tree.root.content else { panic!("the root is a leaf") };
+    assert!(root.prefixes.is_sorted_by(|one, next| one < next));
 }
 
 /// An item that counts how often a comparison of trees has looked at it.
