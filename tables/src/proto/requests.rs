@@ -338,7 +338,7 @@ impl Requests {
 
         // The leader would hold them while its entry is under way, so a few requests wait for more. Many go ahead, so that
         // the leader can begin its next entry without a round trip.
-        let is_small = ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes / 8;
+        let is_small = ((self.bytes - self.sent_bytes) as u64) < self.batch_bytes_min(sizes);
         let until = self.last_sent_at + GATHER_MAX;
         if floor < self.unsent && is_small && now < until {
             if self.unsent <= self.last_number {
@@ -382,6 +382,12 @@ impl Requests {
         batch.map(Batch::into_bytes)
     }
 
+    /// How many bytes end the gathering. Each batch costs every replica several messages, so batches grow with the work that
+    /// the leader already has.
+    fn batch_bytes_min(&self, sizes: &Sizes) -> u64 {
+        (self.sent_bytes as u64 / 2).clamp(sizes.message_bytes / 8, sizes.message_bytes / 2)
+    }
+
     /// The batch that ends the session, if it is due.
     pub(super) fn end(&mut self, now: Duration) -> Option<Bytes> {
         self.session_control(now, Op::End(self.session?))
@@ -402,6 +408,20 @@ impl Requests {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn requests_gather_for_longer_behind_many_bytes() {
+        for (earlier_bytes, is_sent) in [(100, true), (20_000, false)] {
+            let mut requests = Requests { session: Some(1), ..Requests::new(1) };
+            let sizes = Sizes::default();
+            requests.write(Duration::ZERO, vec![0; earlier_bytes].into(), Content::Change);
+            assert!(requests.flush(Duration::ZERO, 1, true, &sizes).is_some());
+
+            requests.write(Duration::ZERO, vec![0; 5000].into(), Content::Change);
+            assert_eq!(requests.flush(Duration::ZERO, 1, true, &sizes).is_some(), is_sent);
+            assert_eq!(requests.flush(GATHER_MAX, 1, true, &sizes).is_some(), !is_sent);
+        }
+    }
 
     #[test]
     fn a_long_write_is_not_sent_again_while_a_slow_link_may_carry_it() {
