@@ -7,7 +7,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{
     Form, KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
@@ -19,8 +18,8 @@ use crate::proto::keys::{Span, after, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
-use crate::proto::wire::Group;
 use crate::proto::{NoQuorumCause, State, View};
+use crate::replica::log_position::LogPosition;
 use crate::service::Tables;
 use crate::table::catalog::KEPT;
 use crate::table::fetch::{Direction, Wanted};
@@ -35,27 +34,6 @@ pub(crate) struct KeptSubscribers(Mutex<OrdMap<String, OnKeptChanged>>);
 
 /// Implements the interface, so that it is no part of the API of [`Tables`].
 pub(crate) struct KeptKeys(pub(crate) Tables);
-
-/// The content of a mark.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct LogPosition {
-    group: Group,
-    index: u64,
-}
-
-impl LogPosition {
-    const fn of(view: &View) -> Self {
-        Self { group: view.group, index: view.index }
-    }
-
-    fn decode(mark: &[u8]) -> Option<Self> {
-        postcard::from_bytes(mark).ok()
-    }
-
-    fn encode(self) -> Option<Vec<u8>> {
-        postcard::to_allocvec(&self).ok()
-    }
-}
 
 impl KeptKeys {
     pub(crate) fn has_rows(&self) -> bool {

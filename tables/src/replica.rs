@@ -3,6 +3,7 @@
 pub(crate) mod creation;
 pub(crate) mod effects;
 pub(crate) mod fair_queue;
+pub(crate) mod log_position;
 pub(crate) mod reform;
 mod set_voters;
 pub(crate) mod shutdown;

@@ -45,6 +45,10 @@ pub(super) struct Call {
 }
 
 impl Requests {
+    pub(super) fn has_queued_calls(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     pub(super) fn on_added(&mut self, commit: u64, request_id: String, row: RequestRow) {
         self.commits.push_back((commit, request_id.clone()));
         self.added.insert(request_id, row);

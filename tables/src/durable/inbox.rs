@@ -21,7 +21,12 @@ pub(super) struct Inbox {
     woken: OrdSet<Channel>,
     /// The channel that was read last. Channels take turns, so that a busy sender starves no other.
     last: Channel,
-    pub(super) ready: VecDeque<Delivery>,
+    ready: VecDeque<Delivery>,
+    /// Whether a message has left `ready`, but is not covered by `last_commit` yet.
+    is_handling: bool,
+    /// The number of the commit that must be stored before the next read.
+    pub(super) last_commit: u64,
+    /// Whether the inbox has a driver, which is a task or the handler of a wake-up.
     is_running: bool,
 }
 
@@ -39,14 +44,14 @@ impl Delivery {
 }
 
 impl Inbox {
-    /// Returns whether the caller must start the driver.
+    /// Returns whether the caller has become the driver.
     pub(super) fn on_woken(&mut self, channels: Vec<Channel>) -> bool {
         let room = WOKEN_MAX.saturating_sub(self.woken.len());
         self.woken.extend(channels.into_iter().take(room));
         !std::mem::replace(&mut self.is_running, true)
     }
 
-    /// Returns the sorted channels of the next read. If there are none, the driver must stop.
+    /// Returns the sorted channels of the next read.
     pub(super) fn begin_read(&mut self) -> Vec<Channel> {
         let later = self.woken.range((Bound::Excluded(self.last.clone()), Bound::Unbounded));
         let mut channels: Vec<_> = later.take(PAGE_LEN).cloned().collect();
@@ -57,7 +62,6 @@ impl Inbox {
         for channel in &channels {
             self.woken.remove(channel);
         }
-        self.is_running = !channels.is_empty();
         channels
     }
 
@@ -75,6 +79,30 @@ impl Inbox {
         if self.ready.back().is_some_and(|delivery| delivery.key == end.key) {
             self.woken.insert(self.last.clone());
         }
+    }
+
+    /// The caller must call [`Inbox::on_handled`] after the message.
+    pub(super) fn take_next(&mut self) -> Option<Delivery> {
+        let next = self.ready.pop_front();
+        self.is_handling = next.is_some();
+        next
+    }
+
+    /// The commit with this number deletes the message, or stores its failure.
+    pub(super) const fn on_handled(&mut self, commit: u64) {
+        self.is_handling = false;
+        self.last_commit = commit;
+    }
+
+    pub(super) fn is_all_handled(&self) -> bool {
+        self.ready.is_empty() && !self.is_handling
+    }
+
+    /// Returns whether nothing is left to read or to handle. If so, the driver must stop.
+    pub(super) fn stop_if_idle(&mut self) -> bool {
+        let is_idle = self.woken.is_empty() && self.is_all_handled();
+        self.is_running = !is_idle;
+        is_idle
     }
 
     /// The message that was taken last has failed, so the later ones of its channel must wait.

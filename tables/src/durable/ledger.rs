@@ -56,7 +56,7 @@ pub(super) struct Line {
     pub(super) is_reusable: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Address {
     /// The name of the actor type.
     pub(super) actor: String,

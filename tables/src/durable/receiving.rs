@@ -1,4 +1,7 @@
-//! The driver of an instance's [inbox](super::inbox): a task reads messages, and the actor handles them.
+//! The driver of an instance's [inbox](super::inbox).
+//!
+//! The handler of a wake-up reads and handles the messages itself if it need not wait for anything. It leaves the rest to a task,
+//! which reads messages and lets the actor handle them.
 
 use std::sync::Arc;
 
@@ -10,56 +13,90 @@ use tokio::time::sleep;
 use super::Durable;
 use super::in_memory::Receipt;
 use super::inbox::Delivery;
-use super::row_store::PAGE_LEN;
+use super::row_store::{PAGE_LEN, page_of, table_name};
 use super::serving::apply;
-use super::stored::{
-    Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, inbox_of, take,
-};
+use super::stored::{Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, take};
 use super::sweep::SWEEP_INTERVAL;
 use super::waking::{report_undelivered, wake};
 use super::wire::Response;
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
+use crate::replica::log_position::LogPosition;
+use crate::state::in_tables::row_key;
 use crate::state::instance::Instance;
-use crate::store::RowPage;
+use crate::store::{RowPage, StoredRow};
+
+/// Most stored messages that an actor handles before the next message of its mailbox.
+const HANDLED_LEN_MAX: usize = 64;
 
 impl Instance {
     /// Notes that these channels may have messages. A channel holds the messages of one sender to one receiver.
-    pub(super) fn on_woken(self: &Arc<Self>, mut channels: Vec<Channel>) {
-        let own_prefix = inbox_of(&self.key).from;
-        channels.retain(|Channel(key)| key.starts_with(&own_prefix));
+    pub(super) fn on_woken(self: &Arc<Self>, channels: Vec<Channel>) {
+        if self.add_channels(channels) {
+            self.continue_in_task();
+        }
+    }
 
-        let must_start_task = self.state.lock().book().inbox.on_woken(channels);
-        if must_start_task {
+    /// Returns whether the caller has become the driver of the inbox.
+    fn add_channels(&self, mut channels: Vec<Channel>) -> bool {
+        let own_prefix = row_key(&self.key.kind, &self.key.key);
+        channels.retain(|Channel(key)| key.starts_with(&own_prefix));
+        self.state.lock().book().inbox.on_woken(channels)
+    }
+
+    fn continue_in_task(self: &Arc<Self>) {
+        let is_idle = self.state.lock().book().inbox.stop_if_idle();
+        if !is_idle {
             self.tables.node().run(Arc::clone(self).drive_inbox());
         }
     }
 
-    /// Reads a page of messages, lets the actor handle it, and waits for the commit, until no channel is left.
+    /// Lets the actor handle what was read, waits for the commit, and reads the next page, until no channel is left.
     async fn drive_inbox(self: Arc<Self>) {
-        while !self.state.lock().has_exited {
-            let channels = self.state.lock().book().inbox.begin_read();
-            if channels.is_empty() {
+        loop {
+            let is_handled = self.resume_until(|book| book.inbox.is_all_handled()).await;
+
+            // Until the commit has deleted the rows, another read would return the same messages.
+            let number = self.state.lock().book().inbox.last_commit;
+            if !self.is_stored(number).await {
+                return;
+            }
+            if !is_handled || self.state.lock().has_exited {
+                return self.wake_successor().await;
+            }
+            if self.state.lock().book().inbox.stop_if_idle() {
                 return;
             }
 
             // After an error, a sweep wakes these channels again.
-            if self.read_inbox(channels).await.is_err() {
-                continue;
-            }
-            let is_handled = self.resume_until(|book| book.inbox.ready.is_empty()).await;
+            let channels = self.state.lock().book().inbox.begin_read();
+            let _ = self.read_inbox(channels).await;
+        }
+    }
 
-            // Until the commit has deleted the rows, another read would return the same messages.
-            let number = self.state.lock().output.persisted();
-            if !self.is_stored(number).await {
-                return;
-            }
-            if !is_handled {
-                break;
-            }
+    /// Reads a page without a quorum, if the local replica has reached `position` and nothing else must come first.
+    ///
+    /// The replica has all stored commits of this actor. It may lack a discard, but then the commit fails to take the row.
+    fn read_replica(&self, position: LogPosition) {
+        let mut state = self.state.lock();
+        let last_commit = state.book().inbox.last_commit;
+        if !state.output.is_durable(last_commit) || state.book().requests.has_queued_calls() {
+            return;
+        }
+        let Some(view) = self.tables.replica_at(position) else { return };
+        let channels = state.book().inbox.begin_read();
+        drop(state);
+
+        let ranges: Vec<_> = channels.iter().map(Channel::range).collect();
+        let page = page_of(&view, table_name(MESSAGES), &ranges, PAGE_LEN);
+        if page.rows.iter().any(|row| origin_of(row).is_some()) {
+            // Converted messages must pass `drop_applied`, which may write.
+            self.add_channels(channels);
+            return;
         }
 
-        self.wake_successor().await;
+        let now = self.wall_clock_ms();
+        self.state.lock().book().inbox.on_read(channels, &page, now);
     }
 
     /// Once this instance has exited, tells the next one of the channels that are left. A singleton sweeps its inbox when it starts.
@@ -90,7 +127,7 @@ impl Instance {
     async fn drop_applied(&self, page: &RowPage) -> Result<bool, TableError> {
         let mut converted = Vec::new();
         for row in &page.rows {
-            if let Some(MessageRow { origin: Some(origin), .. }) = decode(&row.value) {
+            if let Some(origin) = origin_of(row) {
                 converted.push((origin, &row.key));
             }
         }
@@ -139,18 +176,52 @@ impl Instance {
     }
 }
 
-/// Handles the next message that was read. Returns `false` if there is none.
-pub(super) fn handle_next<A: Durable>(
+/// Handles a wake-up. A replica at `position` has the messages that it announces.
+pub(super) fn on_wake_up<A: Durable>(
     instance: &Arc<Instance>,
     actor: &mut A,
     cx: &mut Cx<A>,
-) -> bool {
-    let Some(delivery) = instance.state.lock().book().inbox.ready.pop_front() else { return false };
+    channels: Vec<Channel>,
+    position: Option<LogPosition>,
+) {
+    if !instance.add_channels(channels) {
+        return;
+    }
+
+    if let Some(position) = position {
+        instance.read_replica(position);
+        handle_ready(instance, actor, cx);
+    }
+    instance.continue_in_task();
+}
+
+/// Handles the messages that were read, until the actor must do something else.
+pub(super) fn handle_ready<A: Durable>(instance: &Arc<Instance>, actor: &mut A, cx: &mut Cx<A>) {
+    for _ in 0..HANDLED_LEN_MAX {
+        // An event from `continue_with` must run before the next message.
+        if cx.has_next_event() || instance.state.lock().is_full() {
+            return;
+        }
+        let Some(delivery) = instance.state.lock().book().inbox.take_next() else { return };
+        handle_message(instance, actor, cx, delivery);
+
+        let mut state = instance.state.lock();
+        let commit = state.output.persisted();
+        state.book().inbox.on_handled(commit);
+    }
+}
+
+fn handle_message<A: Durable>(
+    instance: &Arc<Instance>,
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    delivery: Delivery,
+) {
     let Delivery { key, row } = &delivery;
 
     let error = if row.actor == A::NAME {
         match apply(actor, cx, &row.message, &mut |_, _| Receipt::Row(key.clone())) {
-            Ok(_) => return true,
+            Ok(_) => return,
             Err(Response::Refused(why)) => why,
             Err(refusal) => format!("{refusal:?}"),
         }
@@ -162,7 +233,10 @@ pub(super) fn handle_next<A: Durable>(
         )
     };
     instance.on_delivery_failed(delivery, &error);
-    true
+}
+
+fn origin_of(row: &StoredRow) -> Option<Origin> {
+    decode::<MessageRow>(&row.value)?.origin
 }
 
 fn is_applied(Origin { line, number }: Origin, marks: &OrdMap<Vec<u8>, Bytes>) -> bool {

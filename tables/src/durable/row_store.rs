@@ -11,6 +11,7 @@ use crate::error::TableError;
 use crate::proto::View;
 use crate::proto::keys::{Span, after};
 use crate::proto::tree::Item as _;
+use crate::replica::log_position::LogPosition;
 use crate::service::Tables;
 use crate::store::{
     DurableFormat, RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow,
@@ -37,6 +38,22 @@ pub(super) const fn table_name(table: RowTable) -> &'static str {
 }
 
 impl Tables {
+    /// Covers all rows that this node has read or written. Returns `None` if it has no replica of them.
+    pub(super) fn replica_position(&self) -> Option<LogPosition> {
+        let view = self.replica_of_rows()?;
+        Some(LogPosition::of(&view))
+    }
+
+    /// Returns the local replica of the rows, if it has reached `position`.
+    pub(super) fn replica_at(&self, position: LogPosition) -> Option<Arc<View>> {
+        self.replica_of_rows()
+            .filter(|view| view.group == position.group && view.index >= position.index)
+    }
+
+    fn replica_of_rows(&self) -> Option<Arc<View>> {
+        if self.database().is_some() { None } else { self.shared().view.load_full() }
+    }
+
     /// A linearizable read of the first rows of sorted ranges.
     pub(super) async fn read_rows(
         &self,
@@ -204,10 +221,14 @@ impl Tx<'_> {
     }
 }
 
-fn page_of(view: &View, name: &str, ranges: &[RowRange], count: usize) -> RowPage {
+pub(super) fn page_of(view: &View, name: &str, ranges: &[RowRange], count: usize) -> RowPage {
     let mut page = RowPage::default();
     let mut bytes = 0;
-    for row in ranges.iter().flat_map(|range| view.rows.within(name, span_of(range))) {
+    let Some(table) = view.rows.table(name) else { return page };
+    let rows = ranges.iter().flat_map(|range| {
+        table.rows.iter_from(&range.from).take_while(|row| *row.key() < *range.to)
+    });
+    for row in rows {
         bytes += row.bytes().len();
         page.rows.push(StoredRow {
             key: row.key().to_vec(),

@@ -18,9 +18,6 @@ use super::turn::{decline_if, end_turn, instance_of};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
 
-/// Most stored messages that an actor handles before the next message of its mailbox.
-const RESUME_LEN_MAX: usize = 64;
-
 /// Answers an encoded `Request`.
 pub async fn serve<A: Durable>(
     actor: &mut A,
@@ -42,9 +39,9 @@ pub async fn serve<A: Durable>(
         }
 
         // Messages in the actor's inbox.
-        Request::Read { channels } => {
+        Request::Read { channels, position } => {
             if has_rows {
-                instance.on_woken(channels);
+                receiving::on_wake_up(&instance, actor, cx, channels, position);
             }
             Response::Done
         }
@@ -138,13 +135,7 @@ async fn resume<A: Durable>(actor: &mut A, cx: &mut Cx<A>) -> starlings_runtime:
     idempotency::answer_queued_calls(actor, cx).await?;
 
     let instance = instance_of(cx);
-    for _ in 0..RESUME_LEN_MAX {
-        // An event from `continue_with` must run before the next message.
-        let must_pause = cx.has_next_event() || instance.state.lock().is_full();
-        if must_pause || !receiving::handle_next(&instance, actor, cx) {
-            break;
-        }
-    }
+    receiving::handle_ready(&instance, actor, cx);
 
     // The task that reads the inbox sends another `Resume` if messages are left.
     instance.state.lock().book().resume_count += 1;

@@ -116,8 +116,8 @@ async fn sweep_kind(tables: &Tables, kind: &str, holds: &HoldsKey, receiver: Rec
 async fn wake_or_fail(tables: &Tables, receiver: Receiver, to: &StateKey, due: Vec<Delivery>) {
     let node = tables.node();
     let channels = due.iter().map(|delivery| Channel::of(&delivery.key)).collect();
-    let outcome =
-        receiver.ask(node, receiver.address_of(to).parts(), &Request::Read { channels }).await;
+    let request = Request::Read { channels, position: tables.replica_position() };
+    let outcome = receiver.ask(node, receiver.address_of(to).parts(), &request).await;
     let Some(error) = outcome.err().filter(|error| is_lasting(node, error)) else { return };
 
     let error = error.to_string();

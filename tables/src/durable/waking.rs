@@ -1,8 +1,10 @@
 //! Tells receivers that they have messages. A wake-up may be lost or repeated, because a [sweep](super::sweep) finds every message.
 
+use std::collections::HashMap;
+
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::{Namespace, Problem};
 use starlings_runtime::{BoxFuture, Escaped, Node, RefError, Target, report_error};
 
@@ -30,7 +32,7 @@ pub struct Receiver {
 
 /// The receivers to which this node has a wake-up under way, each with the channels for the next one.
 #[derive(Default)]
-struct WakeUps(Mutex<OrdMap<Address, OrdSet<Channel>>>);
+struct WakeUps(Mutex<HashMap<Address, OrdSet<Channel>>>);
 
 impl Receiver {
     /// The receiver for an actor type.
@@ -64,15 +66,18 @@ impl Receiver {
 impl WakeUps {
     fn take_next(&self, to: &Address) -> Option<Vec<Channel>> {
         let mut all = self.0.lock();
-        let waiting = all.get_mut(to)?;
+        let (to, mut waiting) = all.remove_entry(to)?;
         if waiting.is_empty() {
-            all.remove(to);
             return None;
         }
-        Some(std::iter::from_fn(|| waiting.pop_first()).take(PAGE_LEN).collect())
+
+        let channels = std::iter::from_fn(|| waiting.pop_first()).take(PAGE_LEN).collect();
+        all.insert(to, waiting);
+        Some(channels)
     }
 }
 
+/// `channels` must be sorted.
 pub(super) fn wake(
     node: &Node,
     receiver: Receiver,
@@ -85,16 +90,25 @@ pub(super) fn wake(
         let room = WOKEN_MAX.saturating_sub(waiting.len());
         return waiting.extend(channels.into_iter().take(room));
     }
-    all.insert(to.clone(), channels.into_iter().collect());
+
+    let mut channels = channels.into_iter();
+    let first: Vec<_> = channels.by_ref().take(PAGE_LEN).collect();
+    if first.is_empty() {
+        return;
+    }
+    all.insert(to.clone(), channels.collect());
     drop(all);
 
     let own = node.clone();
     node.run(async move {
-        while let Some(channels) = wake_ups.take_next(&to) {
-            let outcome =
-                receiver.ask(&own, to.parts(), &Request::Read { channels: channels.clone() }).await;
+        let tables = Tables::of(&own);
+        let mut next = Some(first);
+        while let Some(channels) = next {
+            let position = tables.replica_position();
+            let request = Request::Read { channels: channels.clone(), position };
+            let outcome = receiver.ask(&own, to.parts(), &request).await;
             if outcome.is_ok() && may_have_other_store(&own, &to.state_key()).await {
-                let relay = Relay { tables: Tables::of(&own), receiver, to: to.clone() };
+                let relay = Relay { tables: tables.clone(), receiver, to: to.clone() };
                 let unfinished = Box::pin(relay.run(&channels)).await.unwrap_or_default();
                 wake_ups.0.lock().entry(to.clone()).or_default().extend(unfinished);
             }
@@ -110,6 +124,7 @@ pub(super) fn wake(
                     has_no_host,
                 );
             }
+            next = wake_ups.take_next(&to);
         }
     });
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
 
 use super::stored::Channel;
+use crate::replica::log_position::LogPosition;
 
 /// Identifies a [`Line`](super::ledger::Line). It is random, so no counter has to outlive a record.
 pub(super) type LineId = u64;
@@ -34,8 +35,8 @@ pub(super) enum Request {
     Watch(Ticket),
     /// Apply this call, if the ticket is still kept.
     Remind { due: Due, call: ReminderCall },
-    /// These channels may have messages.
-    Read { channels: Vec<Channel> },
+    /// These channels may have messages, which a replica at `position` has.
+    Read { channels: Vec<Channel>, position: Option<LogPosition> },
     /// Handle what was read. Only the instance itself sends this.
     Resume,
     /// Answer `Missing` if the receiver's store has no message with this key.
@@ -133,7 +134,9 @@ pub(super) enum Response {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).unwrap_or_else(|_| unreachable!("all lengths are known"))
+    // Room for a typical wake-up or message, so that the buffer seldom grows.
+    postcard::to_extend(value, Vec::with_capacity(64))
+        .unwrap_or_else(|_| unreachable!("all lengths are known"))
 }
 
 impl Response {

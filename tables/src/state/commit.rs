@@ -79,6 +79,14 @@ impl Commit {
         self.callers.push(caller);
     }
 
+    pub(super) fn add_rows(&mut self, rows: Vec<RowChange>) {
+        if self.rows.is_empty() {
+            self.rows = rows;
+        } else {
+            self.rows.extend(rows);
+        }
+    }
+
     /// Makes this commit stand for a later one too.
     pub(super) fn append(&mut self, later: Self) {
         let Self { state, callers, changes, rows, persisted, casts, is_in_doubt } = later;
@@ -92,7 +100,7 @@ impl Commit {
         }
 
         self.changes.extend(changes);
-        self.rows.extend(rows);
+        self.add_rows(rows);
         self.persisted = self.persisted.max(persisted);
         self.casts.append(casts);
         self.is_in_doubt |= is_in_doubt;

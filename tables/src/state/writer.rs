@@ -112,7 +112,7 @@ impl State {
 
     /// Adds rows to the write that was added last.
     pub(crate) fn add_rows(&mut self, rows: Vec<RowChange>) {
-        self.writer.open.rows.extend(rows);
+        self.writer.open.add_rows(rows);
     }
 
     /// Takes the commit that must be written next.
@@ -319,7 +319,7 @@ impl Instance {
 
     async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
         let mut body = |tx: &mut Tx<'_>| self.apply_commit(tx, commit);
-        if self.traits.is_durable {
+        if self.traits.is_durable && self.lacks_marker() {
             return Box::pin(self.commit_with_marker(permit, &mut body)).await;
         }
         self.commit_as_owner(permit, &mut body).await

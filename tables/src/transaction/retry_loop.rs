@@ -409,7 +409,7 @@ impl Tx<'_> {
 
         // Encoding cannot fail: a `Vec` grows as needed, and all sequences in a `Change` have a known length.
         let mut bytes =
-            postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
+            postcard::to_extend(&self.as_change(), Vec::with_capacity(512)).unwrap_or_default();
         bytes.extend(self.command.iter().flatten());
         if is_retry {
             bytes.push(RETRY);

@@ -55,10 +55,7 @@ impl Instance {
         permit: &WritePermit,
         body: Body<'_>,
     ) -> Result<(), TableError> {
-        let Marker { id, is_needed, is_written } = self.state.lock().book().marker;
-        if !is_needed || is_written || self.key.kind.is_empty() {
-            return self.commit_as_owner(permit, body).await;
-        }
+        let id = self.state.lock().book().marker.id;
         let key = StateKey { kind: KIND.into(), key: format!("{}/{id}", self.key.kind).into() };
         let record = record_of(&self.tables, &key, &self.pid)?;
         let value = self.tables.encode_value(&(&*self.key.key, &self.pid), &[])?;
@@ -75,6 +72,12 @@ impl Instance {
         }
         self.state.lock().book().marker.is_written = true;
         Ok(())
+    }
+
+    /// Whether the next commit must be made by [`Instance::commit_with_marker`].
+    pub(crate) fn lacks_marker(&self) -> bool {
+        let Marker { is_needed, is_written, .. } = self.state.lock().book().marker;
+        is_needed && !is_written && !self.key.kind.is_empty()
     }
 
     /// Removes the marker of an instance that has exited, if it has stored a ledger without lines. Otherwise a sweep does.

@@ -15,15 +15,20 @@ struct Sharing(Mutex<OrdSet<NodeInstance>>);
 /// Whether a host of this actor says that it has another store.
 pub(crate) async fn may_have_other_store(node: &Node, actor: &StateKey) -> bool {
     let about = SavedType::of(actor);
-    let sharing = node.extension(Sharing::default);
     let mut hosts: Vec<_> = about.other_hosts(node).iter().map(AnyPid::instance).cloned().collect();
+    if hosts.is_empty() {
+        return false;
+    }
+
+    let sharing = node.extension(Sharing::default);
     hosts.retain(|host| !sharing.0.lock().contains(host));
     if hosts.is_empty() {
         return false;
     }
 
     let own = asking::status(node, &about, Role::Idle);
-    let answers = asking::ask_all(node, hosts.iter(), &about, &own).await;
+    // Boxed, to keep the task of every wake-up small.
+    let answers = Box::pin(asking::ask_all(node, hosts.iter(), &about, &own)).await;
     let connected = node.nodes();
     let mut known = sharing.0.lock();
     known.retain(|peer| {

@@ -66,6 +66,25 @@ fn a_commit_in_doubt_inserts_its_messages_once() {
     });
 }
 
+/// Sequence: the link between two nodes is slow, so a wake-up from the third can overtake the entry with its message.
+#[test]
+fn a_receiver_whose_replica_lags_needs_no_sweep() {
+    seeds(1).run(async |world| {
+        let [a, b, c] = start_with(&world, ["a", "b", "c"], Store::Voters, bank).await?;
+        for [from, to, third] in [[&a, &b, &c], [&b, &c, &a], [&c, &a, &b]] {
+            let sender = account(from, key_on(from).await?);
+            let receiver = account(to, key_on(to).await?);
+            world.delay(to, third, ms(100)..=ms(100));
+            sender.tell(receiver.clone(), 0, 2).await?;
+
+            sleep(ms(600)).await;
+            assert_eq!(receiver.notes().await?, [0, 1]);
+            world.heal();
+        }
+        Fallible::Ok(())
+    });
+}
+
 #[test]
 fn order_holds_across_pages_and_a_sender_that_was_removed() {
     on_each(BOTH, bank, async |_, node| {
