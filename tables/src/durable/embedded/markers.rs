@@ -48,7 +48,7 @@ fn markers(tables: &Tables) -> SavedStates<Value> {
 }
 
 impl Instance {
-    /// Runs a commit, and writes the marker if it needs one: within it on the tables, and before it in a database, whose writes have
+    /// Runs a commit, and writes the marker: within it on the tables, and before it in a database, whose writes have
     /// one record each.
     pub(crate) async fn commit_with_marker(
         &self,
