@@ -19,7 +19,6 @@ use taken::Next;
 use crate::actor::cell::ActorCell;
 use crate::actor::context::{Continuation, Cx, finish_continuations};
 use crate::actor::{Actor, Result};
-use crate::diagnostics::trace;
 use crate::mailbox::Item;
 use crate::node::Node;
 
@@ -55,7 +54,7 @@ pub(super) fn serve<'a, A: Actor>(
                 Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                     Continuation::run(info, actor, state.cx())?;
                 }
-                Next::Item(Item::Info(info)) if trace::is_wanted_for::<A>(&info) => {
+                Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
                     let cell = state.cell();
                     traced::info(actor, info, state.cx(), cell).await?;
                 }

@@ -49,7 +49,7 @@ impl Commit {
 
         // Encoding cannot fail: a `Vec` grows as needed, and all sequences in a `Change` have a known length.
         let mut bytes =
-            postcard::to_extend(&tx.as_change(), Vec::with_capacity(256)).unwrap_or_default();
+            postcard::to_extend(&tx.as_change(), Vec::with_capacity(512)).unwrap_or_default();
         bytes.extend(tx.command.iter().flatten());
         if is_retry {
             bytes.push(RETRY);
