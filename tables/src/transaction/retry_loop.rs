@@ -3,13 +3,16 @@
 //! Each attempt calls the program's closure on a snapshot of the tables, and then commits its writes. The commit conflicts if a
 //! row that the closure has read has changed in the meantime, and the loop then makes another attempt on a newer snapshot.
 //!
-//! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves.
+//! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves. The first in such
+//! a queue has *priority*: a transaction outside the queue waits for it before writing the row.
+//!
+//! A snapshot is a [`Source`]. Its `view` has all rows of this node's replica or, without one, the rows fetched so far.
 
 mod commit;
 mod fetching;
 mod validation;
 
-use self::commit::{Commit, Committed};
+use self::commit::{Commit, CommitOutcome, Committed};
 use self::fetching::GuestReads;
 use self::validation::SnapshotReads;
 use super::Tx;
@@ -237,13 +240,16 @@ impl<'a> RetryState<'a> {
     async fn perform(&mut self, action: Action) -> Result<Outcome, TableError> {
         match action {
             Action::FinishCommit { commit, reads } => {
-                let Some(committed) = commit.finish(self.tables, reads.group).await? else {
-                    self.contention.on_conflict()?;
-                    return Ok(Outcome::Conflict(reads));
-                };
-
-                self.contention.leave_queue();
-                Ok(Outcome::Done(committed))
+                match commit.finish(self.tables, reads.group).await? {
+                    CommitOutcome::Committed(committed) => {
+                        self.contention.leave_queue();
+                        Ok(Outcome::Done(committed))
+                    }
+                    CommitOutcome::Conflict => {
+                        self.contention.on_conflict()?;
+                        Ok(Outcome::Conflict(reads))
+                    }
+                }
             }
             Action::Validate { result, reads } => {
                 if !self.validate(&reads).await? {

@@ -22,6 +22,12 @@ pub(super) enum Commit {
     Decided(Written),
 }
 
+pub(super) enum CommitOutcome {
+    Committed(Committed),
+    /// Nothing was written, because a read is stale.
+    Conflict,
+}
+
 /// The result of a successful commit. The fields are those of [`Finished`](super::Finished).
 pub(super) struct Committed {
     pub(super) version: u64,
@@ -58,21 +64,26 @@ impl Commit {
         Ok(Self::Unsent { bytes: bytes.into(), content, kind: tx.kind })
     }
 
-    /// Sends the writes to the leader of `group` if they are unsent, and returns the outcome: `None` after a conflict.
+    /// Sends the writes to the leader of `group` if they are unsent, and returns the outcome.
     pub(super) async fn finish(
         self,
         tables: &Tables,
         group: Group,
-    ) -> Result<Option<Committed>, TableError> {
+    ) -> Result<CommitOutcome, TableError> {
         let written = match self {
             Self::Decided(written) => written,
             Self::Unsent { bytes, content, kind } => {
                 tables.write(group, bytes, content, kind).await?
             }
         };
-        let Written::Committed(version, holder) = written else { return Ok(None) };
+        let Written::Committed(version, holder) = written else {
+            return Ok(CommitOutcome::Conflict);
+        };
 
         let token = Token { epoch: group.began, version };
-        Ok(Some(Committed { version, held: holder.map(|holder| (token, holder)) }))
+        Ok(CommitOutcome::Committed(Committed {
+            version,
+            held: holder.map(|holder| (token, holder)),
+        }))
     }
 }
