@@ -14,7 +14,7 @@ use std::future::{Future, poll_fn};
 
 use fairness::{AfterMessage, Fairness};
 use state::LoopState;
-use taken::Next;
+use taken::{Front, Next};
 
 use crate::actor::cell::ActorCell;
 use crate::actor::context::{Continuation, Cx, finish_continuations};
@@ -36,39 +36,42 @@ pub(super) fn serve<'a, A: Actor>(
 
     async move {
         let reason = loop {
-            match state.begin_next(actor) {
-                // The usual case. The message moves straight from the batch to its handler, which saves a copy.
-                Next::FirstOfBatch => {
-                    let Some(Item::Message(message)) = state.batch().pop_front() else {
-                        unreachable!("the batch begins with a message")
-                    };
-                    actor.handle(message, state.cx()).await?;
-                }
-                Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await?,
-                Next::Item(Item::Traced(message)) => {
-                    let cell = state.cell();
-                    traced::handle(actor, *message, state.cx(), cell).await?;
-                }
+            let front = state.peek(actor);
+            if let Front::ReadyMessage { method } = front {
+                // The fast path, for nearly all messages: straight from the batch to the handler.
+                state.note_handler_begins(method);
+                let Some(Item::Message(message)) = state.batch().pop_front() else {
+                    unreachable!("`peek` has seen a message")
+                };
+                actor.handle(message, state.cx()).await?;
+            } else {
+                match state.begin_next(front, actor) {
+                    Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await?,
+                    Next::Item(Item::Traced(message)) => {
+                        let cell = state.cell();
+                        traced::handle(actor, *message, state.cx(), cell).await?;
+                    }
 
-                // A future that a handler gave to `cx.then` has completed, so its closure runs.
-                Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
-                    Continuation::run(info, actor, state.cx())?;
-                }
-                Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
-                    let cell = state.cell();
-                    traced::info(actor, info, state.cx(), cell).await?;
-                }
-                Next::Item(Item::Info(info)) => actor.info(info, state.cx()).await?,
+                    // A future that a handler gave to `cx.then` has completed, so its closure runs.
+                    Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
+                        Continuation::run(info, actor, state.cx())?;
+                    }
+                    Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
+                        let cell = state.cell();
+                        traced::info(actor, info, state.cx(), cell).await?;
+                    }
+                    Next::Item(Item::Info(info)) => actor.info(info, state.cx()).await?,
 
-                // The item was postponed, or is no longer wanted.
-                Next::Skip => {}
-                // An actor with persistent state must wait for its store before it continues.
-                Next::WaitForGate => state.wait_for_gate().await,
-                Next::RefillOrStop => {
-                    state.note_idle();
-                    match poll_fn(|task| state.poll_refill(&mut fairness, task)).await {
-                        Ok(()) => continue,
-                        Err(stop_reason) => break stop_reason.to_reason(),
+                    // The item was postponed, or is no longer wanted.
+                    Next::Skip => {}
+                    // An actor with persistent state must wait for its store before it continues.
+                    Next::WaitForGate => state.wait_for_gate().await,
+                    Next::RefillOrStop => {
+                        state.note_idle();
+                        match poll_fn(|task| state.poll_refill(&mut fairness, task)).await {
+                            Ok(()) => continue,
+                            Err(stop_reason) => break stop_reason.to_reason(),
+                        }
                     }
                 }
             }

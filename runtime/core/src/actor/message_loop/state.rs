@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use super::fairness::{AfterMessage, Fairness};
 use super::gating;
-use super::taken::{Next, TakenMessages};
+use super::taken::{Front, Next, TakenMessages};
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::actor::context::Cx;
@@ -47,10 +47,27 @@ impl<'a, A: Actor> LoopState<'a, A> {
         &mut self.taken.batch
     }
 
+    /// Looks at what comes next, without taking it.
+    #[inline(always)]
+    pub(super) fn peek(&mut self, actor: &A) -> Front {
+        self.taken.peek(actor, self.cell())
+    }
+
+    /// Counts a message as handled, and tells the diagnostics which method runs.
+    #[inline(always)]
+    pub(super) fn note_handler_begins(&self, method: usize) {
+        let cell = self.cell();
+        cell.mailbox.note_handled();
+        cell.activity.begin(method);
+    }
+
     /// Chooses the next step. If that runs a handler, records that the handler begins.
     #[inline(always)]
-    pub(super) fn begin_next(&mut self, actor: &A) -> Next<A::Message> {
-        self.taken.begin_next(actor, self.cell())
+    pub(super) fn begin_next(&mut self, front: Front, actor: &A) -> Next<A::Message> {
+        match front {
+            Front::Empty => Next::RefillOrStop,
+            Front::ReadyMessage { .. } | Front::Other => self.taken.begin_next(actor, self.cell()),
+        }
     }
 
     /// Records that the handler has finished, and decides whether to yield.

@@ -32,11 +32,22 @@ pub(super) struct TakenMessages<'a, A: Actor> {
     postponed: Outlined<Box<Postponed>>,
 }
 
+/// What [`TakenMessages::peek`] has found.
+///
+/// This is separate from [`Next`], whose `match` costs a jump table and a copy of the message.
+#[derive(Clone, Copy)]
+pub(super) enum Front {
+    /// The batch begins with a message that can be handled at once, by the method with this index.
+    ReadyMessage {
+        method: usize,
+    },
+    /// The batch is empty, and there is no stop request, gate, waiting sender or priority item to attend to.
+    Empty,
+    Other,
+}
+
 /// What an actor's loop does next.
 pub(super) enum Next<M> {
-    /// Handle the message at the front of the batch. Carrying it here would copy it piecewise and then as a whole, which
-    /// stalls the processor for longer than a small handler takes.
-    FirstOfBatch,
     /// Handle this item. If it is an event, it is already in the form that the actor sees.
     Item(Item<M>),
     /// Handle nothing, because the item was postponed or is no longer wanted.
@@ -58,23 +69,19 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
         taken
     }
 
-    /// Chooses the next step. If that runs a handler, records that the handler begins.
-    #[inline(always)]
-    pub(super) fn begin_next(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
-        // Nearly always, only the batch needs attention, and it is empty or begins with a message that can be handled at once.
-        if !self.needs_checks(cell) && !self.has_priority_items() {
-            let Some(item) = self.batch.front() else { return Next::RefillOrStop };
-            if let Item::Message(message) = item
-                && waits_for(actor, message).is_none()
-                && !A::is_given_up(message)
-            {
-                cell.mailbox.note_handled();
-                cell.activity.begin(A::method_index(message));
-                return Next::FirstOfBatch;
-            }
+    /// Looks at what comes next, without taking it.
+    #[inline]
+    pub(super) fn peek(&mut self, actor: &A, cell: &ActorCell<A>) -> Front {
+        if self.needs_checks(cell) || self.has_priority_items() {
+            return Front::Other;
         }
 
-        self.begin_next_slow(actor, cell)
+        let Some(item) = self.batch.front() else { return Front::Empty };
+        let Item::Message(message) = item else { return Front::Other };
+        if waits_for(actor, message).is_some() || A::is_given_up(message) {
+            return Front::Other;
+        }
+        Front::ReadyMessage { method: A::method_index(message) }
     }
 
     /// Whether there are events that a handler has scheduled to run next, or postponed messages.
@@ -108,7 +115,7 @@ impl<'a, A: Actor> TakenMessages<'a, A> {
 
     /// Takes the next item, and records which handler is about to run.
     #[inline(never)]
-    fn begin_next_slow(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
+    pub(super) fn begin_next(&mut self, actor: &A, cell: &ActorCell<A>) -> Next<A::Message> {
         let next = if self.needs_checks(cell) {
             self.next_checked(actor, cell)
         } else if self.has_priority_items()
