@@ -118,3 +118,25 @@ impl Inbox {
         std::mem::take(&mut self.woken)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The task runs on another thread than the actor, so it can see the inbox in the middle of a handler.
+    #[test]
+    fn the_driver_waits_while_the_last_message_is_being_handled() {
+        let mut inbox = Inbox::default();
+        assert!(inbox.on_woken(Vec::new()));
+        inbox.ready.push_back(Delivery { key: Vec::new(), row: MessageRow::default() });
+
+        assert!(inbox.take_next().is_some());
+        assert!(!inbox.is_all_handled(), "a read would return the message again");
+        assert!(!inbox.stop_if_idle());
+        assert!(!inbox.on_woken(Vec::new()), "a second driver would read too");
+
+        inbox.on_handled(7);
+        assert_eq!(inbox.last_commit, 7);
+        assert!(inbox.stop_if_idle());
+    }
+}

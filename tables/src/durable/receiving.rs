@@ -2,6 +2,14 @@
 //!
 //! The handler of a wake-up reads and handles the messages itself if it need not wait for anything. It leaves the rest to a task,
 //! which reads messages and lets the actor handle them.
+//!
+//! The task reads with a quorum. The handler reads the local replica, which may lag, but that is safe:
+//!
+//! - No message is read again after it was handled. A read waits for the commit of the last message, and a replica shows a
+//!   commit before its writer is answered. The takeover is a commit too, so the replica also has those of earlier instances.
+//! - No message overtakes another, because a replica has a prefix of the log, and a channel is read from its start.
+//! - No announced message is missed, because the replica must have reached the log position in the wake-up, in the same Raft group.
+//! - The replica may lack a discard or a later takeover. Then the commit fails, because it requires the row and checks the owner.
 
 use std::sync::Arc;
 
@@ -74,9 +82,8 @@ impl Instance {
         }
     }
 
-    /// Reads a page without a quorum, if the local replica has reached `position` and nothing else must come first.
-    ///
-    /// The replica has all stored commits of this actor. It may lack a discard, but then the commit fails to take the row.
+    /// Reads a page without a quorum. Does nothing if the local replica is behind `position`, if the commit of the last message
+    /// is not stored yet, or if idempotent calls are queued.
     fn read_replica(&self, position: LogPosition) {
         let mut state = self.state.lock();
         let last_commit = state.book().inbox.last_commit;

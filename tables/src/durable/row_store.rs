@@ -38,7 +38,7 @@ pub(super) const fn table_name(table: RowTable) -> &'static str {
 }
 
 impl Tables {
-    /// Covers all rows that this node has read or written. Returns `None` if it has no replica of them.
+    /// Returns the position of the local replica of the rows, if there is one. It includes all that this node has read or written.
     pub(super) fn replica_position(&self) -> Option<LogPosition> {
         let view = self.replica_of_rows()?;
         Some(LogPosition::of(&view))

@@ -77,7 +77,7 @@ impl WakeUps {
     }
 }
 
-/// `channels` must be sorted.
+/// Tells a receiver, in the background, to read these channels. They must be sorted.
 pub(super) fn wake(
     node: &Node,
     receiver: Receiver,

@@ -35,7 +35,7 @@ pub(super) enum Request {
     Watch(Ticket),
     /// Apply this call, if the ticket is still kept.
     Remind { due: Due, call: ReminderCall },
-    /// These channels may have messages, which a replica at `position` has.
+    /// These channels may have messages. A replica that has reached `position` contains them.
     Read { channels: Vec<Channel>, position: Option<LogPosition> },
     /// Handle what was read. Only the instance itself sends this.
     Resume,
