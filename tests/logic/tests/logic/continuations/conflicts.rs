@@ -96,7 +96,7 @@ fn a_node_that_hosts_keys_before_it_is_ready_takes_none_from_a_young_cluster() {
         let [a] = world.start(["a"], startup).await.unwrap();
         let mut instances = Vec::new();
         for key in 0..8 {
-            let config = a.keyed::<Config>("configs").get(&key.to_string());
+            let config = a.keyed::<Config>("configs").get(key.to_string());
             instances.push(config.pid().await.unwrap());
         }
 

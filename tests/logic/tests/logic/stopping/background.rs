@@ -66,8 +66,7 @@ fn timers_and_streams_whose_continuations_overlap_do_not_keep_a_drained_actor_ru
     let beginnings: [fn(&mut Cx<Source>); 2] = [
         |cx| _ = cx.send_every(ms(100), || Cue::Continuation),
         |cx| {
-            _ = cx
-                .stream(stream::repeat(ms(100)).take(1000).then(sleep).map(|()| Cue::Continuation))
+            cx.stream(stream::repeat(ms(100)).take(1000).then(sleep).map(|()| Cue::Continuation));
         },
     ];
     for begin in beginnings {
