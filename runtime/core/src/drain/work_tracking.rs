@@ -61,6 +61,8 @@ pub(crate) enum Incoming<'a> {
     /// A message from the running code.
     Local,
     Remote,
+    /// A broadcast from the running code, which may relay it for another node.
+    Broadcast,
     Event(&'a Info),
     /// Work that passes through no mailbox, such as the backlog of a stream.
     Work,
@@ -188,6 +190,13 @@ impl Inlet {
                     watch.has_remote_senders.store(true, SeqCst);
                 }
                 Some(Origin::Outside)
+            }
+            Incoming::Broadcast => {
+                let origin = state.origin_of_sender();
+                if origin == Some(Origin::Outside) {
+                    watch.has_remote_senders.store(true, SeqCst);
+                }
+                origin
             }
             Incoming::Event(info)
                 if info.is::<TimerFired>()

@@ -96,6 +96,21 @@ pub(crate) enum Origin {
     Remote {
         bytes: usize,
     },
+    /// A group's broadcast, which is encoded even if its sender is local. Its size counts against the same limit.
+    Broadcast {
+        bytes: usize,
+    },
+}
+
+impl Origin {
+    /// The size that counts against the byte limit.
+    #[inline]
+    pub(super) const fn bytes(self) -> usize {
+        match self {
+            Self::Local => 0,
+            Self::Remote { bytes } | Self::Broadcast { bytes } => bytes,
+        }
+    }
 }
 
 /// Why a message was refused. Each variant returns the message to the sender.

@@ -62,7 +62,7 @@ impl<A: Actor> ActorCell<A> {
             // Such a delivery has a single message, to which the overflow policy applies.
             if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
-                && let Err(refused) = self.offer(message, Origin::Remote { bytes })
+                && let Err(refused) = self.offer(message, delivery.origin(bytes))
             {
                 (delivery.on_refused)(self.refused(refused).into());
             }
@@ -84,6 +84,16 @@ impl<A: Actor> ActorCell<A> {
 }
 
 impl Delivery<'_> {
+    /// A broadcast reaches its members from their own node, whichever node has sent it.
+    #[inline]
+    fn origin(&self, bytes: usize) -> Origin {
+        if self.source.from.is_own() {
+            Origin::Broadcast { bytes }
+        } else {
+            Origin::Remote { bytes }
+        }
+    }
+
     /// Decodes the messages, and returns their size.
     fn decode(&mut self, actor: &ActorType, keep: Decode<'_>) -> usize {
         decoding::decode_from(self.source, || {

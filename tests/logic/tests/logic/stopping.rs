@@ -1,6 +1,7 @@
 //! A planned stop finishes the accepted work, takes about as long as that work, and ends by its deadline.
 
 mod background;
+mod broadcasts;
 mod chains;
 mod remote;
 mod streams;

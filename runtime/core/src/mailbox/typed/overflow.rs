@@ -40,7 +40,7 @@ impl<M: Send + 'static> Mailbox<M> {
             return Err(Refused::Closed(message));
         }
 
-        if matches!(origin, Origin::Remote { .. }) || state.is_room_check_due() {
+        if origin.bytes() > 0 || state.is_room_check_due() {
             let admission = self.admit(state, (self.guarded_method_of)(&message), origin);
             if admission != Admission::Append {
                 return self.push_when_full(locked, message, baggage, admission);
@@ -80,13 +80,14 @@ impl AnyMailbox {
     /// Decides what happens to a message for which there may be no room, and updates the counts accordingly.
     #[cold]
     fn admit(&self, state: &mut State, method: Option<usize>, origin: Origin) -> Admission {
-        let (incoming, bytes) = match origin {
-            Origin::Local => (Incoming::Local, 0),
-            Origin::Remote { bytes } => (Incoming::Remote, bytes as u64),
-        };
         // A drain watches mailboxes to learn of new work.
-        state.tell_watches(incoming);
+        state.tell_watches(match origin {
+            Origin::Local => Incoming::Local,
+            Origin::Remote { .. } => Incoming::Remote,
+            Origin::Broadcast { .. } => Incoming::Broadcast,
+        });
 
+        let bytes = origin.bytes() as u64;
         let has_room_for_bytes = state.has_room_for_bytes(bytes, self.handled());
         if has_room_for_bytes && self.has_room_for(method, state) {
             state.add_queue_bytes(bytes);
