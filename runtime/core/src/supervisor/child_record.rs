@@ -102,7 +102,7 @@ impl ChildRecord {
 impl Supervisor {
     /// Stores the spec of a new child, and returns its key.
     pub(super) fn add_record(&mut self, spec: ChildSpec, cx: &Cx<Self>) -> ChildKey {
-        let key = self.state.next_key();
+        let key = self.driver.state.next_key();
         // If an actor owns this supervisor, its drain covers the children too: together they form a unit.
         self.share_with_unit(key, &spec, cx);
         self.records.insert(key, ChildRecord::new(spec, cx.node()));
@@ -122,6 +122,6 @@ impl Supervisor {
     }
 
     pub(super) fn is_active(&self, key: ChildKey) -> bool {
-        self.state.children().get(key).is_some_and(|child| child.status.is_active())
+        self.driver.state.children().get(key).is_some_and(|child| child.status.is_active())
     }
 }

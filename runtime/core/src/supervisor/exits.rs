@@ -46,7 +46,7 @@ impl Supervisor {
         reason: ExitReason,
         cx: &Cx<Self>,
     ) {
-        let was_running = self.state.children().get(key).is_some_and(Child::is_running);
+        let was_running = self.driver.state.children().get(key).is_some_and(Child::is_running);
         let spec = match self.records.get(&key) {
             Some(record) if was_running => &record.spec,
             Some(_) | None => return self.handle_input(Input::Exited { pid, reason }, cx),
@@ -67,8 +67,8 @@ impl Supervisor {
             if self.rules.is_owned && spec.significant { Some(spec.id.clone()) } else { None };
         self.handle_input(Input::Exited { pid, reason: reason.clone() }, cx);
 
-        if self.state.wants(key) {
-            if self.state.children().get(key).is_some_and(Child::keeps_failing)
+        if self.driver.state.wants(key) {
+            if self.driver.state.children().get(key).is_some_and(Child::keeps_failing)
                 && let Some(child) = self.id_of(key)
             {
                 let what = "a supervised child keeps failing, and its supervisor restarts it with a backoff";
@@ -77,7 +77,7 @@ impl Supervisor {
             }
             self.fail_over_if_due(key, cx);
         } else if let Some(child) = significant_id
-            && !self.state.is_shutting_down()
+            && !self.driver.state.is_shutting_down()
         {
             owner::stop_with_child(&child, reason, cx);
         }

@@ -99,7 +99,7 @@ impl Supervisor {
     /// Whether the supervisor must stay a candidate, because its singleton has finished or may be about to.
     pub(super) fn owes_outcome(&self, key: ChildKey) -> bool {
         let is_alive =
-            self.state.children().get(key).is_some_and(|child| child.status.pid().is_some());
+            self.driver.state.children().get(key).is_some_and(|child| child.status.pid().is_some());
         self.has_finished(key) || (is_alive && self.can_finish(key))
     }
 
@@ -137,7 +137,7 @@ impl Supervisor {
             return false;
         }
 
-        let Some(key) = self.state.children().by_pid(pid) else { return false };
+        let Some(key) = self.driver.state.children().by_pid(pid) else { return false };
         self.has_finished(key) || self.finished_owner(key, cx).as_ref() == Some(pid)
     }
 
@@ -161,7 +161,7 @@ impl Supervisor {
     pub(super) fn note_singleton_exit(&mut self, pid: &AnyPid, reason: &ExitReason) {
         let was_interrupted = self.interrupted.remove(pid) || !pid.is_local();
         if !self.watched_names.is_empty()
-            && let Some(key) = self.state.children().by_pid(pid)
+            && let Some(key) = self.driver.state.children().by_pid(pid)
             && let Some(watched) = self.watched_names.get_mut(&key)
         {
             watched.was_interrupted = was_interrupted && *reason == ExitReason::Shutdown;
@@ -175,7 +175,7 @@ impl Supervisor {
             watched.is_finished = true;
             watched.candidacy.publish(Turns::FINISHED);
             watched.candidacy.outlast_drain();
-            self.election.note_finished(self.clock_origin.elapsed(), key);
+            self.election.note_finished(self.driver.now(), key);
         }
     }
 
@@ -186,7 +186,7 @@ impl Supervisor {
         // Changes among the candidates are not reported, so a supervisor that waits for them has to look again.
         let otherwise = if self.was_added_and_removed(key) { Sight::InDoubt } else { Sight::Own };
         let sight = self.observe_other_owner(key, cx.node()).unwrap_or(otherwise);
-        if self.election.look_after_finish(self.clock_origin.elapsed(), key, sight) {
+        if self.election.look_after_finish(self.driver.now(), key, sight) {
             self.resume_as_standby(key, cx);
         }
         self.set_alarm(cx);
@@ -265,7 +265,7 @@ impl Supervisor {
         let Some(record) = self.records.get(&key) else { return false };
         let is_temporary_singleton = record.spec.restart == Restart::Temporary
             && record.spec.name_in_cluster() == Some(name);
-        if !self.state.is_initializing() || !is_temporary_singleton {
+        if !self.driver.state.is_initializing() || !is_temporary_singleton {
             return false;
         }
 

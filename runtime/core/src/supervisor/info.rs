@@ -57,7 +57,7 @@ pub struct ChildCounts {
 
 impl Supervisor {
     pub(super) fn infos(&self) -> Vec<ChildInfo> {
-        let children = self.state.children().iter();
+        let children = self.driver.state.children().iter();
         let infos = children.filter_map(|(key, child)| Some(info(child, self.records.get(&key)?)));
         infos.collect()
     }
@@ -68,7 +68,7 @@ impl Supervisor {
             return ChildSelector::Id(id);
         }
 
-        for (key, child) in self.state.children().iter() {
+        for (key, child) in self.driver.state.children().iter() {
             if child.status.pid().is_none() && self.id_of(key) == Some(&id) {
                 return ChildSelector::Found { key, label: id };
             }
@@ -77,8 +77,8 @@ impl Supervisor {
     }
 
     pub(super) fn counts(&self) -> ChildCounts {
-        let specs = self.state.children().len();
-        let tally = self.state.children().tally();
+        let specs = self.driver.state.children().len();
+        let tally = self.driver.state.children().tally();
         ChildCounts {
             specs: specs as u64,
             active: tally.running as u64,

@@ -41,7 +41,7 @@ impl Supervisor {
                 if record.spec.is_placed() {
                     failures::note_started(cx.node(), &record.spec.type_name, pid.node());
                 }
-            } else if self.state.is_restarting(key) {
+            } else if self.driver.state.is_restarting(key) {
                 tracing::info!(%node, %supervisor, child, "child declined to restart: its `init` exited with `Normal`");
             }
             return None;
@@ -52,8 +52,8 @@ impl Supervisor {
         let is_taken = record.spec.is_cluster_name_taken(error);
         // A child that registers its cluster name itself fails in `init` while it is a standby.
         let is_standby = record.spec.name_in_cluster().is_none()
-            && self.state.children().get(key).is_some_and(|child| child.is_standby());
-        let tells_caller = self.state.is_requested(key) && !record.spec.may_start_pending;
+            && self.driver.state.children().get(key).is_some_and(|child| child.is_standby());
+        let tells_caller = self.driver.state.is_requested(key) && !record.spec.may_start_pending;
         if is_taken || is_standby || (tells_caller && panic.is_none()) {
             tracing::debug!(%node, %supervisor, child, %error, "child did not start");
             return None;
@@ -69,7 +69,7 @@ impl Supervisor {
             child: child.to_owned(),
             why,
             is_new,
-            is_restart: self.state.is_restarting(key),
+            is_restart: self.driver.state.is_restarting(key),
         })
     }
 
@@ -79,7 +79,7 @@ impl Supervisor {
         let node = cx.node().name();
         let supervisor = self.reports.supervisor();
 
-        let status = self.state.children().get(key).map(|child| &child.status);
+        let status = self.driver.state.children().get(key).map(|child| &child.status);
         if !matches!(status, Some(ChildStatus::RestartPending | ChildStatus::Waiting { .. })) {
             let verb = if *is_restart { "restart" } else { "start" };
             tracing::warn!(%node, %supervisor, child, %error, "child failed to {verb}");

@@ -61,7 +61,7 @@ impl Supervisor {
         match command {
             Command::SetIntensity(intensity) => {
                 self.rules.set_intensity(intensity);
-                self.state.set_intensity(intensity);
+                self.driver.state.set_intensity(intensity);
             }
             Command::StopChild { target, reply } => {
                 let Some(key) = self.branch.addresses.find(&target) else {

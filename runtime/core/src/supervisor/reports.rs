@@ -14,11 +14,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::send_event;
+use super::{Supervisor, send_event};
+use crate::actor::context::Cx;
 use crate::actor::events::Info;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input};
+use crate::proto::supervision::{ChildKey, Input, StopInput};
 use crate::reason::ExitReason;
 
 /// The event that tells the supervisor to read its report queue. Each successful start sends its own, and the other
@@ -29,13 +30,40 @@ pub(super) struct Reported;
 #[derive(Debug)]
 pub(super) enum Report {
     /// `Started`, `Ignored` or `StartFailed`.
-    Start(Input),
+    Start(ChildKey, Input),
     /// A child that is being stopped has exited.
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
     /// The singleton has finished under another supervisor.
     FinishedElsewhere(ChildKey),
+}
+
+impl Supervisor {
+    /// Passes each queued report to the part of the supervisor that waits for it.
+    pub(super) fn handle_reports(&mut self, cx: &Cx<Self>) {
+        for report in self.reports.take() {
+            match report {
+                Report::Start(key, outcome) => self.on_start_report(key, outcome, cx),
+                Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
+                Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),
+                Report::FinishedElsewhere(key) => {
+                    self.handle_input(Input::FinishedElsewhere { key }, cx);
+                }
+            }
+        }
+    }
+
+    /// Prepares the queue for the reports of the commands that are about to be performed. If nothing depends on a start, its
+    /// report is deferred, which saves a wake-up for each restart.
+    pub(super) fn prepare_for_reports(&self) {
+        self.reports.set_start_deferrable(self.is_start_deferrable());
+    }
+
+    fn is_start_deferrable(&self) -> bool {
+        let Some(key) = self.driver.state.deferrable_start() else { return false };
+        !self.start_affects_singletons(key) && !self.start_releases_addresses(key)
+    }
 }
 
 /// The report queue of one supervisor. It holds at most one report for each start or stop in progress, and one for each
@@ -50,8 +78,8 @@ pub(super) struct Reports {
 struct Shared {
     queue: Mutex<Queue>,
     notify: Notify,
-    /// Whether a successful start wakes the supervisor.
-    wakes_on_start_report: AtomicBool,
+    /// Whether the report of a successful start can wait until something else wakes the supervisor.
+    is_start_deferrable: AtomicBool,
 }
 
 #[derive(Default)]
@@ -84,12 +112,12 @@ impl Reports {
         self.shared.notify.notified().await;
     }
 
-    /// Sets whether a successful start wakes the supervisor.
+    /// Sets whether the report of a successful start can wait until something else wakes the supervisor.
     ///
     /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
     /// supervisor finds the event of a start, or the start finds the new value.
-    pub(super) fn set_wakes_on_start(&self, is_urgent: bool) {
-        self.shared.wakes_on_start_report.store(is_urgent, Ordering::Relaxed);
+    fn set_start_deferrable(&self, is_deferrable: bool) {
+        self.shared.is_start_deferrable.store(is_deferrable, Ordering::Relaxed);
     }
 
     /// Creates the reporter for one start of this child.
@@ -99,8 +127,8 @@ impl Reports {
 
     /// Reports a successful start, and then releases the child's exit, which `proto::links` has held back.
     fn push_started(&self, key: ChildKey, pid: &AnyPid) {
-        let Shared { queue, notify, wakes_on_start_report } = &*self.shared;
-        queue.lock().waiting.push(Report::Start(Input::Started { key, pid: pid.clone() }));
+        let Shared { queue, notify, is_start_deferrable } = &*self.shared;
+        queue.lock().waiting.push(Report::Start(key, Input::Started { key, pid: pid.clone() }));
         notify.notify_one();
 
         let Some(cell) = self.supervisor.home().local_cell(self.supervisor.serial()) else {
@@ -108,7 +136,7 @@ impl Reports {
         };
         // A shared event would not do: another thread may still be about to send it, and the exit would overtake it.
         cell.push_info_lazily(Info::new(Reported), &|| {
-            wakes_on_start_report.load(Ordering::Relaxed)
+            !is_start_deferrable.load(Ordering::Relaxed)
         });
         if let Ok(Some(exit)) = cell.core().with_bonds(|bonds| bonds.release(pid)) {
             cell.push_info(Info::new(exit));
@@ -159,7 +187,7 @@ impl Reporter {
             Err(SpawnError::InitFailed(ExitReason::Normal)) => Input::Ignored { key },
             Err(error) => Input::StartFailed { key, error },
         };
-        self.reports.push(Report::Start(input));
+        self.reports.push(Report::Start(key, input));
     }
 }
 
@@ -169,7 +197,7 @@ impl Drop for Reporter {
             let error = SpawnError::InitFailed(ExitReason::error(
                 "the child's start was interrupted before it finished",
             ));
-            self.reports.push(Report::Start(Input::StartFailed { key: self.key, error }));
+            self.reports.push(Report::Start(self.key, Input::StartFailed { key: self.key, error }));
         }
     }
 }

@@ -59,7 +59,7 @@ impl ChildRecord {
 impl Supervisor {
     /// Keeps the addresses below an exited child reserved until that child has restarted. Call this before the state machine
     /// handles `input`.
-    pub(super) fn keep_addresses_of_descendants(&mut self, child: Option<ChildKey>, input: &Input) {
+    pub(super) fn inherit_addresses(&mut self, child: Option<ChildKey>, input: &Input) {
         self.inherit_reservations(input);
         self.note_planned_stop(child, input);
     }
@@ -79,7 +79,7 @@ impl Supervisor {
             {
                 Some(*key)
             } else {
-                self.state.children().by_pid(&left.child)
+                self.driver.state.children().by_pid(&left.child)
             };
 
             if let Some(record) = key.and_then(|key| self.records.get_mut(&key)) {
@@ -100,7 +100,7 @@ impl Supervisor {
         let Some(key) = child else { return };
         let Some(record) = self.records.get_mut(&key) else { return };
         let Some(all) = &mut record.reservations else { return };
-        let Some(child) = self.state.children().get(key) else { return };
+        let Some(child) = self.driver.state.children().get(key) else { return };
 
         if matches!(input, Input::Requested(_, Request::Terminate(_)))
             || matches!(child.status, ChildStatus::Stopping { .. })
@@ -111,7 +111,7 @@ impl Supervisor {
 
     /// Updates all reservations. A supervisor that is exiting leaves them as they are, because it may be restarted.
     pub(super) fn update_all_reservations(&mut self, node: &Node) {
-        if self.state.is_shutting_down() {
+        if self.driver.state.is_shutting_down() {
             return;
         }
 
@@ -120,17 +120,17 @@ impl Supervisor {
         for key in Vec::from_iter(addressed.map(|(key, _)| *key)) {
             let runs_elsewhere = follows_standby || self.runs_elsewhere(key, node);
             self.set_reservations(key, runs_elsewhere, node);
-            follows_standby = runs_elsewhere && self.state.affects_all();
+            follows_standby = runs_elsewhere && self.driver.state.affects_all();
         }
     }
 
     /// Updates the reservations of a child. At the end of an operation, also updates those of its restart group.
     pub(super) fn update_addresses(&mut self, key: ChildKey, node: &Node) {
-        if self.state.is_shutting_down() {
+        if self.driver.state.is_shutting_down() {
             return;
         }
 
-        if self.state.affects_all() && !self.state.is_busy(key) {
+        if self.driver.state.affects_all() && !self.driver.state.is_busy(key) {
             self.update_all_reservations(node);
         } else if self.records.get(&key).is_some_and(|record| record.reservations.is_some()) {
             self.set_reservations(key, self.runs_elsewhere(key, node), node);
@@ -140,7 +140,7 @@ impl Supervisor {
     /// Disposes of the reservations of a child that the supervisor forgets. A child that `start_child` has failed to add
     /// was never supervised, so its casts keep their time for the caller's next attempt.
     pub(super) fn cancel_reservations(&self, key: ChildKey, record: &mut ChildRecord) {
-        if self.state.is_shutting_down() {
+        if self.driver.state.is_shutting_down() {
             self.branch.leave(record.take_reservations());
         } else if record.has_started || record.spec.may_start_pending || key.0 <= self.initial_len {
             record.take_reservations().for_each(Reservation::cancel);
@@ -149,7 +149,7 @@ impl Supervisor {
 
     /// Whether the child is a standby for an instance of another supervisor.
     fn runs_elsewhere(&self, key: ChildKey, node: &Node) -> bool {
-        if !self.state.children().get(key).is_some_and(|child| child.is_standby()) {
+        if !self.driver.state.children().get(key).is_some_and(|child| child.is_standby()) {
             return false;
         }
 
@@ -161,9 +161,9 @@ impl Supervisor {
     fn set_reservations(&mut self, key: ChildKey, runs_elsewhere: bool, node: &Node) {
         let all = self.records.get_mut(&key).and_then(|record| record.reservations.as_deref_mut());
         let Some(Reservations { own, inherited, has_given_up }) = all else { return };
-        let Some(child) = self.state.children().get(key) else { return };
+        let Some(child) = self.driver.state.children().get(key) else { return };
 
-        let is_wanted = self.state.is_wanted(key);
+        let is_wanted = self.driver.state.is_wanted(key);
         if !is_wanted && *has_given_up {
             inherited.drain(..).for_each(Reservation::cancel);
         }

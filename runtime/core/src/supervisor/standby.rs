@@ -31,11 +31,11 @@ impl Supervisor {
     pub(super) fn check_elected(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
         let Some(name) = self.cluster_name_of(key) else { return Ok(()) };
         let Some(names) = cx.node().registry() else { return Ok(()) };
-        if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
+        if !self.driver.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
             return Err(SpawnError::NameTaken(name));
         }
 
-        let is_elected = if !self.state.needs_election(key) {
+        let is_elected = if !self.driver.state.needs_election(key) {
             !self.yields_after_failure(key, names, cx)
         } else if self.watched_names.contains_key(&key) {
             self.check_name(key, cx)
@@ -56,7 +56,7 @@ impl Supervisor {
     ) -> bool {
         let has_failed =
             matches!(self.election.standing(key), Some(Standing::Unfit | Standing::Yielding));
-        if !has_failed || !self.state.is_restarting(key) {
+        if !has_failed || !self.driver.state.is_restarting(key) {
             return false;
         }
         matches!(self.observe_name(key, names, cx), Some(Sight::Free { rank, .. }) if rank > 0)
@@ -74,7 +74,7 @@ impl Supervisor {
             self.note_run(key, pid);
         } else if is_taken {
             let is_new_candidate = self.become_candidate(key, cx);
-            if is_new_candidate && self.state.needs_election(key) {
+            if is_new_candidate && self.driver.state.needs_election(key) {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 let child = self.id_of(key);
@@ -83,18 +83,18 @@ impl Supervisor {
         } else {
             let backoff =
                 self.records.get(&key).and_then(|record| record.spec.backoff.as_deref().copied());
-            self.election.note_failed_with(self.clock_origin.elapsed(), key, backoff);
+            self.election.note_failed_with(self.driver.now(), key, backoff);
         }
     }
 
     /// Moves this supervisor behind the other candidates for the cluster name of a child that has exited.
     pub(super) fn give_way_to_standbys(&mut self, pid: &AnyPid, cx: &Cx<Self>) {
-        let Some(key) = self.state.children().by_pid(pid) else { return };
+        let Some(key) = self.driver.state.children().by_pid(pid) else { return };
         let node = cx.node().name();
         let child = self.id_of(key);
         tracing::warn!(%node, supervisor = %cx.pid(), child, "a singleton keeps crashing on its queued casts: a standby takes over if there is one");
 
-        self.election.note_failed(self.clock_origin.elapsed(), key);
+        self.election.note_failed(self.driver.now(), key);
         self.check_name(key, cx);
     }
 
@@ -102,9 +102,9 @@ impl Supervisor {
     pub(super) fn fail_over_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
         if !self.rules.has_explicit_intensity
             && self.election.standing(key) == Some(Standing::Holder)
-            && self.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
+            && self.driver.state.children().get(key).is_some_and(Child::is_due_to_fail_over)
         {
-            self.election.note_failed(self.clock_origin.elapsed(), key);
+            self.election.note_failed(self.driver.now(), key);
             self.check_name(key, cx);
         }
     }
@@ -123,12 +123,12 @@ impl Supervisor {
             return;
         }
 
-        let mut keys: Vec<_> = if self.state.affects_all() {
+        let mut keys: Vec<_> = if self.driver.state.affects_all() {
             self.watched_names.keys().copied().collect()
         } else {
             child.into_iter().collect()
         };
-        keys.retain(|key| !self.state.wants(*key) && !self.owes_outcome(*key));
+        keys.retain(|key| !self.driver.state.wants(*key) && !self.owes_outcome(*key));
         for key in keys {
             self.withdraw_candidacy(key);
         }
@@ -136,7 +136,7 @@ impl Supervisor {
 
     /// Whether a successful start of this child may add a candidacy, or change or withdraw an existing one.
     pub(super) fn start_affects_singletons(&self, key: ChildKey) -> bool {
-        let child = self.state.children().get(key);
+        let child = self.driver.state.children().get(key);
         !self.watched_names.is_empty() || child.is_some_and(|child| child.rules.has_cluster_name)
     }
 
@@ -161,7 +161,7 @@ impl Supervisor {
             return false;
         }
 
-        let now = self.clock_origin.elapsed();
+        let now = self.driver.now();
         let has_strong_name =
             self.records.get(&key).is_some_and(|record| record.spec.has_strong_name());
         let is_unable = has_strong_name && !names.can_grant(cx.node());
@@ -216,7 +216,7 @@ impl Supervisor {
             return Some(Sight::Free { rank, is_lost });
         };
 
-        let child = self.state.children().get(key)?;
+        let child = self.driver.state.children().get(key)?;
         let sight = match child.status.pid() {
             Some(pid) if *pid == owner => Sight::Own,
             Some(_) => Sight::Displaced,
@@ -252,7 +252,7 @@ impl Supervisor {
             was_interrupted: false,
         };
         self.watched_names.insert(key, watched);
-        self.election.enter(self.clock_origin.elapsed(), key);
+        self.election.enter(self.driver.now(), key);
         true
     }
 

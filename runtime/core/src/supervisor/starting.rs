@@ -30,9 +30,10 @@ use crate::proto::supervision::{ChildKey, Input, LOST_NODE_WAIT, Shutdown};
 use crate::reason::ExitReason;
 
 impl Supervisor {
-    /// Starts a child on the node that its placement chooses.
+    /// Reserves a child's addresses, and starts it on the node that its placement chooses.
     pub(super) fn start_child_task(&mut self, key: ChildKey, cx: &Cx<Self>) {
-        self.release_assignment(key);
+        self.update_addresses(key, cx.node());
+        self.placements.release(key, &mut self.records);
         match self.check_elected(key, cx).and_then(|()| self.choose_node(key, cx)) {
             Ok(target) => self.start_on_node(key, target, cx),
             Err(error) => self.reports.reporter(key).report(Err(error)),
@@ -65,7 +66,7 @@ impl Supervisor {
     /// Replaces the error of a start with the one on which the state machine must act.
     fn reinterpret_error(&self, key: ChildKey, error: &mut SpawnError, cx: &Cx<Self>) {
         let Some(ChildRecord { spec, .. }) = self.records.get(&key) else { return };
-        let is_own_attempt = !self.state.is_requested(key);
+        let is_own_attempt = !self.driver.state.is_requested(key);
 
         // The supervisor waits for another node, but not for its own, and not while its own is shutting down.
         if is_own_attempt && spec.is_placed() {
@@ -93,21 +94,6 @@ impl Supervisor {
         }
     }
 
-    /// Stops counting a child towards the load of its node, unless the child is active.
-    pub(super) fn update_placement(&mut self, key: ChildKey) {
-        if !self.is_active(key) {
-            self.release_assignment(key);
-        }
-    }
-
-    /// Removes a child from the count of the node to which it was assigned.
-    pub(super) fn release_assignment(&mut self, key: ChildKey) {
-        let assignment = self.records.get_mut(&key).and_then(|record| record.assignment.take());
-        if let Some(assignment) = assignment {
-            self.placements.remove(&assignment.node);
-        }
-    }
-
     /// Repeats a failed start on another node at once, without counting it, and returns whether it has done so.
     ///
     /// It does so if the node is shutting down or its session is closing, and never tries that session again. It also does so
@@ -128,16 +114,16 @@ impl Supervisor {
             self.placements.note_leaving(node, session.clone());
             Some(session)
         } else {
-            let is_requested = self.state.is_requested(key);
+            let is_requested = self.driver.state.is_requested(key);
             failures::note_failed(node, &record.spec.type_name, &peer, is_requested);
-            if !self.state.is_initializing() {
+            if !self.driver.state.is_initializing() {
                 return false;
             }
             record.setbacks.get_or_insert_default().tried.push(peer.clone());
             None
         };
 
-        self.release_assignment(key);
+        self.placements.release(key, &mut self.records);
         let Ok(Some(target)) = self.choose_node(key, cx) else { return false };
         if target == peer && !leaving.as_ref().is_some_and(|session| has_restarted(node, session)) {
             return false;
@@ -183,10 +169,10 @@ impl Supervisor {
     fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
         let reporter = self.reports.reporter(key);
         let runs_once = self.can_finish(key)
-            && (self.state.is_initializing() || self.state.needs_election(key));
+            && (self.driver.state.is_initializing() || self.driver.state.needs_election(key));
         let Some(record) = self.records.get_mut(&key) else { return };
         let restarted_id =
-            if self.state.is_restarting(key) { Some(record.spec.id.clone()) } else { None };
+            if self.driver.state.is_restarting(key) { Some(record.spec.id.clone()) } else { None };
         let lost = record.lost_instance();
         let is_local =
             lost.is_none() && target.as_ref().is_none_or(|target| target == cx.node().name());
@@ -196,7 +182,7 @@ impl Supervisor {
             target: target.clone(),
             options: record.spec.options(cx.pid().into(), record.slot.as_ref().map(Slot::lend)),
             is_restart: restarted_id.is_some()
-                || (self.rules.is_restart && self.state.is_initializing()),
+                || (self.rules.is_restart && self.driver.state.is_initializing()),
         };
         child_start.options.runs_once = runs_once;
 

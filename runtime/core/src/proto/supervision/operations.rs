@@ -29,7 +29,8 @@ impl State {
         for (key, rules) in children {
             self.children.add(key, rules);
         }
-        self.start_operation(now, None, Purpose::Init, Vec::new(), starts, outbox);
+        let operation = Operation { starts, ..Operation::new(Purpose::Init) };
+        self.start_operation(now, None, operation, outbox);
     }
 
     /// Starts an operation on a track, which must be free.
@@ -37,12 +38,10 @@ impl State {
         &mut self,
         now: Duration,
         track: TrackKey,
-        purpose: Purpose,
-        stops: Vec<ChildKey>,
-        starts: VecDeque<ChildKey>,
+        operation: Operation,
         outbox: &mut Outbox,
     ) {
-        self.tracks.occupy(track, Operation { purpose, stops, starts, starting: None });
+        self.tracks.occupy(track, operation);
         self.advance(now, track, outbox);
     }
 
@@ -93,6 +92,14 @@ impl State {
         self.children.set_status(key, ChildStatus::Stopped);
     }
 
+    /// Like `mark_stopped`, for a singleton that has finished.
+    pub(super) fn mark_finished(&mut self, key: ChildKey, outbox: &mut Outbox) {
+        self.mark_stopped(key, outbox);
+        if let Some(kept) = self.children.get_mut(key) {
+            kept.is_finished = true;
+        }
+    }
+
     pub(super) fn forget(&mut self, key: ChildKey, outbox: &mut Outbox) {
         self.children.remove(key);
         outbox.push(Output::Forget { key });
@@ -114,7 +121,7 @@ impl State {
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
             child.is_waiting_out_outage = false;
-            child.is_drained = false;
+            child.is_drain_requested = false;
         }
 
         if self.phase.is_shutting_down() {

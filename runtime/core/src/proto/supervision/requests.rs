@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::children::{ChildKey, ChildStatus};
 use super::rules::{ChildError, ChildRules, Strategy};
-use super::tracks::{ChildSelector, Purpose, Request, RequestId, Work};
+use super::tracks::{ChildSelector, Operation, Purpose, Request, RequestId, Work};
 use super::{Answer, Outbox, Output, State};
 
 impl State {
@@ -89,7 +89,8 @@ impl State {
                     self.find(selector).ok_or_else(|| ChildError::NotFound(selector.label()))?;
                 let track = self.track_of(key);
                 let purpose = Purpose::Terminate(request_id);
-                self.start_operation(now, track, purpose, vec![key], VecDeque::new(), outbox);
+                let operation = Operation { stops: vec![key], ..Operation::new(purpose) };
+                self.start_operation(now, track, operation, outbox);
             }
             Request::Delete(id) => {
                 let key = self.stopped_child(id)?;
@@ -102,7 +103,8 @@ impl State {
 
     fn start_one(&mut self, now: Duration, key: ChildKey, purpose: Purpose, outbox: &mut Outbox) {
         let track = self.track_of(key);
-        self.start_operation(now, track, purpose, Vec::new(), VecDeque::from([key]), outbox);
+        let operation = Operation { starts: VecDeque::from([key]), ..Operation::new(purpose) };
+        self.start_operation(now, track, operation, outbox);
     }
 
     fn add(&mut self, key: ChildKey, rules: ChildRules) -> Result<(), ChildError> {

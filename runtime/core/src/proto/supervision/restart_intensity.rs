@@ -18,7 +18,7 @@ impl RecentRestarts {
     }
 
     /// Counts one more restart. Returns whether the restarts are still within the intensity.
-    pub(super) fn record_and_check(&mut self, now: Duration) -> bool {
+    pub(super) fn try_record(&mut self, now: Duration) -> bool {
         let Intensity { restarts, period } = self.intensity;
         self.times.push_back(now);
         while self.times.front().is_some_and(|at| now.saturating_sub(*at) > period) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::children::{Child, ChildKey, ChildStatus};
+use super::restart::ExitOutcome;
 use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
@@ -92,8 +93,7 @@ impl State {
         let Some(child) = self.children.get_mut(key) else { return };
         if matches!(child.status, ChildStatus::RestartPending | ChildStatus::Waiting { .. }) {
             child.standby_attempts = None;
-            child.is_drained = false;
-            self.retire(key, outbox);
+            self.retire(key, ExitOutcome::Finished, outbox);
         }
     }
 }

@@ -88,6 +88,13 @@ pub(super) struct Operation {
     pub(super) starting: Option<ChildKey>,
 }
 
+impl Operation {
+    /// Creates an operation without stops or starts.
+    pub(super) fn new(purpose: Purpose) -> Self {
+        Self { purpose, stops: Vec::new(), starts: VecDeque::new(), starting: None }
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose {
     /// Starts the supervisor's initial children.

@@ -15,7 +15,7 @@ use crate::supervisor::child_record::ChildRecord;
 
 impl Supervisor {
     /// Whether a successful start of this child releases inherited reservations.
-    pub(super) fn start_releases_addresses(&self, key: ChildKey) -> bool {
+    pub(in crate::supervisor) fn start_releases_addresses(&self, key: ChildKey) -> bool {
         self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
     }
 
@@ -27,7 +27,7 @@ impl Supervisor {
         if !self.has_finished(key) {
             self.withdraw_candidacy(key);
         }
-        self.release_assignment(key);
+        self.placements.release(key, &mut self.records);
 
         if let Some(mut record) = self.records.remove(&key) {
             self.remove_from_unit(key, &record.spec, cx);

@@ -44,14 +44,14 @@ impl Supervisor {
 
     /// Handles reports and deadlines until all initial children have started, or the supervisor has shut down.
     pub(in crate::supervisor) async fn wait_until_started(&mut self, cx: &Cx<Self>) {
-        while !self.state.is_running() && !self.state.has_stopped() {
+        while !self.driver.state.is_running() && !self.driver.state.has_stopped() {
             self.wait(cx).await;
         }
     }
 
     /// Handles reports and deadlines until all children have stopped.
     pub(in crate::supervisor) async fn wait_until_stopped(&mut self, cx: &Cx<Self>) {
-        while !self.state.has_stopped() {
+        while !self.driver.state.has_stopped() {
             self.wait(cx).await;
         }
     }
@@ -71,8 +71,8 @@ impl Supervisor {
 
     /// Performs one batch of the work that is due.
     fn run_due_work(&mut self, cx: &Cx<Self>) {
-        let now = self.clock_origin.elapsed();
-        if self.state.deadline().is_some_and(|at| at <= now) {
+        let now = self.driver.now();
+        if self.driver.state.deadline().is_some_and(|at| at <= now) {
             self.handle_input(Input::Elapsed, cx);
         }
         if self.stops.deadline().is_some_and(|at| at <= now) {
@@ -87,9 +87,9 @@ impl Supervisor {
         self.deadline().is_some_and(|at| at <= Instant::now())
     }
 
-    /// The earliest deadline of `state`, `stops` and `election`.
+    /// The earliest deadline of `driver.state`, `stops` and `election`.
     fn deadline(&self) -> Option<Instant> {
-        let all = [self.state.deadline(), self.stops.deadline(), self.election.deadline()];
-        all.into_iter().flatten().min().map(|at| saturating_add(self.clock_origin, at))
+        let all = [self.driver.state.deadline(), self.stops.deadline(), self.election.deadline()];
+        all.into_iter().flatten().min().map(|at| saturating_add(self.driver.clock_origin, at))
     }
 }

@@ -4,23 +4,25 @@
 //! the others are *standbys*. If the singleton *finishes*, by exiting for good, no standby may take over.
 
 use crate::actor::context::Cx;
-use crate::proto::supervision::{ChildKey, Output};
+use crate::proto::supervision::ChildKey;
 use crate::supervisor::{Supervisor, report_unfinished};
 
 impl Supervisor {
     /// Tells other nodes which singletons have finished, and which this supervisor will not start again.
-    pub(super) fn update_singletons(&mut self, child: Option<ChildKey>, outbox: &[Output]) {
+    pub(super) fn update_singletons(&mut self, child: Option<ChildKey>, finished: &[ChildKey]) {
         // Announce first, or else the candidacy that carries the announcement would be gone.
-        for output in outbox {
-            if let Output::Finished { key } = output {
-                self.announce_finished(*key);
-            }
+        for key in finished {
+            self.announce_finished(*key);
         }
         self.withdraw_candidacy_if_unwanted(child);
     }
 
     /// Starts a standby if its cluster name has become free, and this supervisor is elected.
-    pub(super) fn on_singleton_owner_changed(&mut self, key: ChildKey, cx: &Cx<Self>) {
+    pub(in crate::supervisor) fn on_singleton_owner_changed(
+        &mut self,
+        key: ChildKey,
+        cx: &Cx<Self>,
+    ) {
         self.election.note_changed(key);
         self.start_standby_if_due(key, cx);
     }

@@ -32,13 +32,14 @@ impl Supervisor {
 
     /// Records for the supervisor's unit when the current backoff ends, unless a child is starting.
     /// A drain uses this to tell whether the restart comes soon enough to wait for.
-    pub(super) fn publish_backoff_end(&self) {
+    pub(super) fn share_backoff_end(&self) {
         if !self.may_be_in_unit {
             return;
         }
 
         let is_starting_child = !self.starts_in_progress.is_empty();
-        let due = if is_starting_child { None } else { self.state.deadline() };
-        *self.branch.backoff_end.lock() = due.map(|due| saturating_add(self.clock_origin, due));
+        let due = if is_starting_child { None } else { self.driver.state.deadline() };
+        *self.branch.backoff_end.lock() =
+            due.map(|due| saturating_add(self.driver.clock_origin, due));
     }
 }

@@ -13,8 +13,10 @@ impl World<'_> {
             matches!(input, Input::Started { .. }) && self.state.deferrable_start().is_some();
         let deadline = self.state.deadline();
         self.state.handle(self.now, input, &mut outbox);
+        let finished = self.state.take_finished();
         if is_deferrable {
-            let has_effect = !outbox.is_empty() || self.state.deadline() != deadline;
+            let has_effect =
+                !outbox.is_empty() || !finished.is_empty() || self.state.deadline() != deadline;
             assert!(!has_effect, "a deferred start had an effect\n{:?}\n{}", self.setup, self.log);
         }
         self.begins = begins && !self.state.is_running();
@@ -72,7 +74,6 @@ impl World<'_> {
                 self.report.ops.push(Op::Stop(name, attempt));
                 self.stops.insert((name, attempt), (key, false));
             }
-            Output::Finished { .. } => {}
             Output::Forget { key } => {
                 self.placed.remove(&key);
             }
