@@ -28,6 +28,14 @@ impl<T> LazyBox<T> {
     }
 }
 
+impl<T: Unset> LazyBox<T> {
+    /// Borrows the value mutably, and allocates it first if necessary.
+    #[inline]
+    pub(crate) fn get_or_allocate(&mut self) -> &mut T {
+        self
+    }
+}
+
 impl<T> From<T> for LazyBox<T> {
     fn from(value: T) -> Self {
         Self(Some(Box::new(value)).into())

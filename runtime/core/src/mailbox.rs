@@ -25,6 +25,7 @@ mod remote_backpressure;
 mod remote_casts;
 mod stopping;
 mod sync;
+mod thresholds;
 mod typed;
 mod waiting_calls;
 mod waiting_senders;
@@ -33,14 +34,12 @@ pub(crate) use arrived::Arrived;
 pub use item::Overflow;
 pub(crate) use item::{AnyQueue, Baggage, Dropped, Fill, Item, Origin, Refused, Traced};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
-use stopping::StopRequest;
 use sync::{MutexGuard, Ordering};
-use typed::{ALWAYS, Locked, State};
 pub(crate) use typed::{AnyMailbox, Mailbox};
+use typed::{Locked, State};
 
 use crate::actor::events::Info;
 use crate::drain::work_tracking::{Incoming, Inlet};
-use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
 ///
@@ -68,7 +67,7 @@ impl AnyMailbox {
     /// the lock.
     pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
         let mut locked = self.locked.lock();
-        if locked.state.is_closed {
+        if locked.state.stopping.is_closed() {
             return;
         }
 
@@ -84,7 +83,7 @@ impl AnyMailbox {
     pub(crate) fn push_unasked(&self, info: Info) -> bool {
         let mut locked = self.locked.lock();
         let has_room = self.takes_unasked(&locked);
-        if has_room && !locked.state.is_closed {
+        if has_room && !locked.state.stopping.is_closed() {
             locked.state.tell_watches(Incoming::Event(&info));
             locked.queue.push_info(info);
             self.wake(locked);
@@ -101,87 +100,18 @@ impl AnyMailbox {
         (locked.queue.len() as u64) < self.capacity.saturating_add(UNASKED_MAX)
     }
 
-    /// Asks the actor to stop after the current message. The first reason wins.
-    pub(crate) fn stop(&self, reason: ExitReason) {
-        let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        if !state.is_closed && !matches!(state.stop_request, StopRequest::Now(_)) {
-            state.stop_request = StopRequest::Now(reason.into());
-            self.update_attention(state);
-            self.wake(locked);
-        }
-    }
-
-    /// Stops accepting messages. Returns `false` if the mailbox had already stopped accepting them.
-    pub(crate) fn shut(&self) -> bool {
-        let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        if state.is_closed || state.refuses_messages {
-            return false;
-        }
-
-        state.refuses_messages = true;
-        let wakeups = state.take_waiting();
-        drop(locked);
-
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
-        }
-        true
-    }
-
-    /// Stops accepting messages, and asks the actor to stop when it has handled the queued ones. The first reason wins.
-    pub(crate) fn drain(&self, reason: ExitReason) {
-        self.shut();
-        let mut locked = self.locked.lock();
-        let state = &mut locked.state;
-        if !state.is_closed && matches!(state.stop_request, StopRequest::No) {
-            state.stop_request = StopRequest::WhenDone(reason.into());
-            self.wake(locked);
-        }
-    }
-
     /// Reports each further message and event, until the watch is dropped.
     pub(crate) fn watch(&self, inlet: Inlet) {
         let state = &mut self.locked.lock().state;
         state.pressure.watches.retain(Inlet::is_open);
         state.pressure.watches.push(inlet);
         // Only the slow path of a push tells the watches, so every push must take it.
-        state.room_check_threshold = ALWAYS;
+        state.known_room.forget();
     }
 
     /// Tells the watches of work that passes through no mailbox.
     pub(crate) fn report(&self, incoming: Incoming<'_>) {
         self.locked.lock().state.tell_watches(incoming);
-    }
-
-    /// Whether the actor was asked to stop after the current message.
-    pub(crate) fn is_stopping(&self) -> bool {
-        matches!(self.locked.lock().state.stop_request, StopRequest::Now(_))
-    }
-
-    /// Whether the actor is exiting because it has finished draining its mailbox.
-    #[cfg(feature = "ractor")]
-    pub(crate) fn is_drained(&self) -> bool {
-        self.locked.lock().state.is_drained
-    }
-
-    /// With `DropOldest`, treats the queued messages as already taken if the actor has finished its batch. Called
-    /// before a reply is sent.
-    ///
-    /// The reply wakes the caller, whose next message can arrive before or after the actor takes the queue. If it
-    /// arrives before, it would otherwise evict a message that the actor is ready to handle.
-    #[inline]
-    pub(crate) fn protect_queued(&self) {
-        if self.overflow != Overflow::DropOldest {
-            return;
-        }
-
-        let state = &mut self.locked.lock().state;
-        let has_finished_batch = self.handled() >= state.taken;
-        if has_finished_batch && state.queued() <= self.capacity && !state.is_watched() {
-            state.room_check_threshold = state.pushed.saturating_add(self.capacity);
-        }
     }
 
     /// Counts messages that the actor inherits from another instance, as if it had taken them from the queue.
@@ -212,16 +142,6 @@ impl AnyMailbox {
     /// Notes how many messages wait for their guard.
     pub(crate) fn note_postponed(&self, count: u64) {
         self.postponed.store(count, Ordering::Relaxed);
-    }
-
-    /// Records a message that the exiting actor leaves. Returns whether it and all before it are calls: a call behind a lost cast
-    /// must fail, or its reply would seem to confirm that cast.
-    pub(crate) fn note_left(&self, is_call: bool) -> bool {
-        let state = &mut self.locked.lock().state;
-        if !is_call {
-            state.has_unhandled_cast = true;
-        }
-        !state.has_unhandled_cast
     }
 
     /// Counts a postponed message that was dropped.
@@ -267,37 +187,6 @@ impl AnyMailbox {
         let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
         drop(locked);
         self.wake_if(was_waiting);
-    }
-
-    /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.
-    #[cold]
-    fn has_room_for(&self, method: Option<usize>, state: &mut State) -> bool {
-        !state.is_full(method) && !state.has_call_before(None) && self.has_room(state)
-    }
-
-    fn has_room(&self, state: &mut State) -> bool {
-        state.pushed < state.room_check_threshold || self.recheck_room(state)
-    }
-
-    /// Checks for room, and sets the count of `pushed` at which the next check is due.
-    #[cold]
-    fn recheck_room(&self, state: &mut State) -> bool {
-        let full_at = self.full_at(state);
-        // The short path of a waiting cast must leave the reserved room to the senders that came before it.
-        let free_until = full_at.saturating_sub(state.pressure.waiting.reserved());
-        let checks_all = state.has_full_methods() || !state.pressure.calls.is_empty();
-        state.room_check_threshold =
-            if checks_all || state.is_watched() { ALWAYS } else { free_until };
-        state.pushed < full_at
-    }
-
-    /// The count of `pushed` at which the mailbox is full.
-    fn full_at(&self, state: &State) -> u64 {
-        let gone = match self.overflow {
-            Overflow::DropOldest => state.taken,
-            Overflow::Refuse | Overflow::Wait | Overflow::DropNewest => self.handled(),
-        };
-        gone.saturating_add(self.capacity)
     }
 }
 

@@ -240,7 +240,7 @@ impl Node {
     pub fn is_alive(&self, pid: &AnyPid) -> bool {
         let pid = self.bound(pid);
         if pid.is_local() {
-            return self.cell(pid.serial()).is_some_and(|cell| cell.core().exit_reason().is_none());
+            return self.cell(pid.serial()).is_some_and(|cell| !cell.core().has_exited());
         }
         self.connected_peer(pid.node()).is_some_and(|peer| peer.instance() == pid.instance())
     }

@@ -1,9 +1,10 @@
 //! The turns of a durable actor. A turn is one run of a handler, which is committed or rolled back as a whole.
+//! Its *effects* are the tasks, timers and events that the handler starts.
 //!
-//! 1. Stage: while the handler runs, its sends and changes of jobs collect in [`Staged`], and its other effects are held back.
+//! 1. Stage: while the handler runs, its sends and changes of jobs collect in [`Staged`], and its effects are held back.
 //! 2. Encode: [`end_turn`] encodes the actor's state.
 //! 3. Commit or roll back: all of it goes to a background writer, or the actor returns to the state of its latest commit.
-//! 4. Release effects: replies, tasks and events proceed once the writer has stored the commit.
+//! 4. Release: the effects and the reply proceed once the writer has stored the commit.
 
 mod failure;
 
@@ -22,7 +23,6 @@ use crate::state::instance::Instance;
 struct Turn {
     /// The actor's handle to its committed state and its writer.
     instance: Arc<Instance>,
-    /// The tasks, timers and events that the handler has started.
     effects: Effects,
     /// False if the handler cannot have changed the state, which then is not encoded.
     may_change: bool,
@@ -50,6 +50,7 @@ pub fn end_turn<A: Durable>(
     handler_result: Result<Receipt, CallError>,
 ) -> Result<(), CallError> {
     let mut turn = Turn { effects: holding.finish(), instance: instance_of(cx), may_change };
+    // If the turn fails with `Overloaded`, a cast is lost, whereas any other sender can retry. Only a loss is logged.
     let overload = Overload::of(&handler_result);
 
     match turn.submit(actor, handler_result) {
@@ -119,7 +120,7 @@ impl Turn {
         Ok(Submitted::Changes)
     }
 
-    /// Starts the handler's tasks and publishes its events, once the commit is stored.
+    /// Lets the effects proceed once the commit is stored.
     fn release_effects(self) {
         let actions = self.effects.actions;
         if actions.is_empty() {

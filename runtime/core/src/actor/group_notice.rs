@@ -8,7 +8,7 @@ use crate::pid::AnyPid;
 
 /// Two things that may happen to an actor, in either order, and are never undone. Whichever comes second is reported.
 #[derive(Debug, Default)]
-pub(crate) struct Closing(AtomicU8);
+pub(crate) struct GroupNotice(AtomicU8);
 
 const HAS_JOINED: u8 = 1;
 const IS_CLOSING: u8 = 2;
@@ -21,13 +21,13 @@ impl Core {
 
     /// Whether the actor is on its way to an exit, however long that takes.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.closing.0.load(Ordering::Acquire) & IS_CLOSING != 0 || self.is_doomed()
+        self.group_notice.0.load(Ordering::Acquire) & IS_CLOSING != 0 || self.is_doomed()
     }
 
     fn note(&self, this: u8, other: u8) {
         // An exit is noted several times, and a load is cheaper than a write that changes nothing.
-        if self.closing.0.load(Ordering::Acquire) & this == 0
-            && self.closing.0.fetch_or(this, Ordering::AcqRel) == other
+        if self.group_notice.0.load(Ordering::Acquire) & this == 0
+            && self.group_notice.0.fetch_or(this, Ordering::AcqRel) == other
             && let Some(node) = self.pid().home().owner()
             && let Some(registry) = node.registry()
         {

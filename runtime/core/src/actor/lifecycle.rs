@@ -5,16 +5,24 @@
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
 //!
-//! An exit is recorded in three steps:
-//! 1. `closing`: the actor takes no new messages, and its process groups are told so.
-//! 2. `exit_state`: the reason is decided, the actor's tasks and children end, and its bonds are notified.
-//! 3. `is_torn_down`: the actor has released everything that it held, and those who await its exit are woken.
+//! An exit only moves down this timeline, and keeps its first reason:
 //!
-//! `drained` is not a step: it only keeps the outcome of a drain, if there was one.
+//! ```text
+//! Running
+//!    │  kill, must_delay_exit    it is killed, or its code ends while it has tasks or children
+//! Decided
+//!    │  begin_lingering          its code and its tasks have ended, but children remain
+//! Lingering
+//!    │  mark_exited              nothing is left to wait for
+//! Exited
+//!    │  mark_torn_down           its name is free, its mailbox is closed and its bonds are notified
+//! Exited and torn down
+//! ```
+//!
+//! An actor with nothing to wait for skips ahead to `mark_exited`, or to its fast path, `exit_if_plain`.
 
 mod extras;
 mod hosting;
-mod lingering;
 mod outgoing_signals;
 mod start;
 mod supervision;
@@ -29,11 +37,12 @@ pub(crate) use start::StartWait;
 use supervision::Supervision;
 use waiters::{ExitWaiter, NotifyAt};
 
-use crate::actor::group_notice::Closing;
+use crate::actor::group_notice::GroupNotice;
 use crate::drain::unit::Drained;
 use crate::lazy::{LazyBox, Outlined, SmallReason};
 use crate::pid::AnyPid;
-use crate::proto::links::{Bonds, ExitNotifications};
+use crate::proto::links::{Bonds, Children, ExitNotifications};
+use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::scheduling::task_or_thread::KillSwitch;
@@ -52,11 +61,13 @@ pub(crate) struct Core {
     /// Whether the actor's start has succeeded.
     start: start::Start,
     /// Tracks when to tell the actor's process groups that it has stopped taking messages.
-    pub(super) closing: Closing,
+    pub(super) group_notice: GroupNotice,
     lifecycle: Mutex<Lifecycle>,
 }
 
 /// The state under an actor's lock, in the order in which it comes into use.
+///
+/// Read `Outlined` as `Option`, `LazyBox` as `Box` and `SmallReason` as `ExitReason`. They only save memory and code.
 struct Lifecycle {
     // While the actor starts.
     /// Whether `init` has waited in one of the node's queues, which extends its timeout. See [`start`].
@@ -64,41 +75,37 @@ struct Lifecycle {
     /// Aborts the actor's task or thread. A kill takes it.
     kill: Option<KillSwitch>,
 
-    // While it runs. An `Outlined` is an `Option` whose drop is not inlined.
+    // While it runs.
     /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
     bonds: Outlined<Box<Bonds>>,
     /// Signals about links that wait to be sent. See [`outgoing_signals`].
     outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node's tables.
     is_listed: bool,
-    /// What few actors need, such as the callbacks that wait for the exit. It is allocated by the first write.
+    /// What few actors need, such as the callbacks that wait for the exit.
     extras: LazyBox<Extras>,
-
-    // While it exits.
     /// The outcome of draining the actor together with its children, once that has ended. See [`hosting`].
     drained: Option<Drained>,
+
+    // While it exits.
     exit_state: ExitState,
-    /// Whether the exited actor has released everything that it held. See [`waiters`].
+    /// Whether the exited actor has released everything that it held.
     is_torn_down: bool,
 }
 
-/// Whether an actor is running, is about to exit, or has exited.
-///
-/// The state only moves forwards, and the first reason is kept:
-/// - `Running` to `Decided`: the actor is killed, or its code has ended while it still has tasks or children.
-/// - `Decided` to `Lingering`: its code and its tasks have ended, but children remain.
-/// - Any of those to `Exited`: nothing is left to wait for. From here on, new bonds are refused.
+/// An actor's position on the timeline at the top of this file.
 enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
     Decided(SmallReason),
-    /// The actor has stopped, and is waiting for its [children](super::child_exits). See [`lingering`].
+    /// The actor has stopped, and is waiting for its [children](super::child_exits).
     Lingering {
         reason: SmallReason,
         /// Whether the calls that the actor left unanswered have been failed ahead of its exit. A child may be one of
         /// the callers, and the two would otherwise wait for each other.
         has_released_callers: bool,
     },
+    /// New bonds and names are refused.
     Exited(SmallReason),
 }
 
@@ -117,14 +124,14 @@ impl Core {
         };
         // A supervisor may lend a slot, in which the actor leaves state for its next instance.
         if let Some(slot) = &options.slot {
-            lifecycle.extras.slot = Some(slot.clone());
+            lifecycle.extras.get_or_allocate().slot = Some(slot.clone());
         }
 
         Self {
             pid,
             type_name,
             supervision: Supervision::new(options),
-            closing: Closing::default(),
+            group_notice: GroupNotice::default(),
             start: start::Start::default(),
             parent: options.linked_parent().cloned(),
             lifecycle: Mutex::new(lifecycle),
@@ -150,11 +157,6 @@ impl Core {
         self.parent.as_ref()
     }
 
-    /// The exit reason, if the actor has exited.
-    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
-        self.lifecycle.lock().exit_reason().cloned()
-    }
-
     /// Stores the switch with which a kill aborts the actor's task or thread.
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
         let mut lifecycle = self.lifecycle.lock();
@@ -172,7 +174,7 @@ impl Core {
     /// Runs `act` on the bonds. If the actor has exited, returns its exit reason instead.
     pub(crate) fn with_bonds<T>(&self, act: impl FnOnce(&mut Bonds) -> T) -> Result<T, ExitReason> {
         let mut lifecycle = self.lifecycle.lock();
-        match lifecycle.exit_reason() {
+        match lifecycle.reason_if_exited() {
             Some(reason) => Err(reason.clone()),
             None => Ok(act(lifecycle.bonds.get_or_insert_default())),
         }
@@ -181,7 +183,7 @@ impl Core {
     /// Reads the bonds without allocating a table for an actor that has none. Returns `None` if the actor has exited.
     pub(crate) fn read_bonds<T>(&self, read: impl FnOnce(&Bonds) -> T) -> Option<T> {
         let lifecycle = self.lifecycle.lock();
-        if lifecycle.exit_reason().is_some() {
+        if lifecycle.has_exited() {
             return None;
         }
 
@@ -193,7 +195,7 @@ impl Core {
     /// the lock, so a later exit always removes the entry again.
     pub(crate) fn register_if_alive<T>(&self, register: impl FnOnce() -> T) -> Option<T> {
         let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.exit_reason().is_some() {
+        if lifecycle.has_exited() {
             return None;
         }
 
@@ -201,6 +203,25 @@ impl Core {
         Some(register())
     }
 
+    /// Changes the record of the actor's children. Returns `None` if the actor takes no more children.
+    pub(crate) fn with_children<T>(&self, change: impl FnOnce(&mut Children) -> T) -> Option<T> {
+        let changed = self.with_bonds(|bonds| {
+            if bonds.family.is_closed {
+                return None;
+            }
+            Some(change(&mut bonds.family.children))
+        });
+        changed.ok()?
+    }
+
+    /// The actor's shutdown time, if a supervisor started it and it has not exited.
+    pub(crate) fn shutdown(&self) -> Option<Shutdown> {
+        self.read_bonds(|bonds| bonds.family.shutdown)?
+    }
+}
+
+/// The transitions of an exit, in order.
+impl Core {
     /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
     pub(crate) fn kill(&self, reason: ExitReason) {
         self.note_closing();
@@ -220,21 +241,64 @@ impl Core {
         }
     }
 
-    /// The fast path of an exit, for an actor that needs no cleanup.
-    ///
-    /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
-    /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
-    pub(crate) fn exit_if_plain(&self) -> bool {
-        let mut lifecycle = self.lifecycle.lock();
-        let is_plain = matches!(lifecycle.exit_state, ExitState::Running)
-            && self.parent.is_none()
-            && lifecycle.bonds.is_none()
-            && !lifecycle.is_listed
-            && !lifecycle.may_have_tasks_or_waiters();
-        if is_plain {
-            lifecycle.exit_state = ExitState::Exited(ExitReason::Normal.into());
+    /// Called when the actor's own code has ended. Returns whether its exit must wait for tasks or children. If so, `reason`
+    /// is fixed as the exit reason unless one is already decided, so that later signals cannot change it.
+    pub(crate) fn must_delay_exit(&self, reason: &ExitReason) -> bool {
+        let lifecycle = &mut *self.lifecycle.lock();
+        let family = lifecycle.bonds.as_mut().map(|bonds| &mut bonds.family);
+        let has_children = family.as_ref().is_some_and(|family| !family.children.is_empty());
+        let has_tasks = lifecycle.extras.stopping_tasks.is_some();
+        if !has_tasks && !has_children {
+            if let Some(family) = family {
+                family.is_closed = true;
+            }
+            return false;
         }
-        is_plain
+
+        if matches!(lifecycle.exit_state, ExitState::Running) {
+            lifecycle.exit_state = ExitState::Decided(reason.clone().into());
+        }
+        true
+    }
+
+    /// Returns the exit reason and the children of an actor whose exit was delayed, unless it has no children.
+    pub(crate) fn begin_lingering(&self) -> Option<(ExitReason, Children)> {
+        let lifecycle = &mut *self.lifecycle.lock();
+        let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
+        let family = &mut lifecycle.bonds.as_mut()?.family;
+        family.is_closed = true;
+        let children = std::mem::take(&mut family.children);
+        if children.is_empty() {
+            return None;
+        }
+
+        let reason = reason.to_reason().bounded();
+        lifecycle.exit_state =
+            ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
+        Some((reason, children))
+    }
+
+    /// Fails the calls that a lingering actor has left unanswered. Returns `false` if the actor is not lingering, or has
+    /// done so before.
+    pub(crate) fn release_callers(&self) -> bool {
+        let mut lifecycle = self.lifecycle.lock();
+        let ExitState::Lingering { reason, has_released_callers } = &mut lifecycle.exit_state
+        else {
+            return false;
+        };
+        if *has_released_callers {
+            return false;
+        }
+
+        *has_released_callers = true;
+        let reason = reason.to_reason();
+        let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
+        drop(lifecycle);
+
+        for waiter in waiters {
+            (waiter.notify)(&reason);
+        }
+        true
     }
 
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
@@ -255,6 +319,71 @@ impl Core {
         let notifications = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
         Some(ExitCleanup { reason, notifications, is_listed: lifecycle.is_listed, services })
     }
+
+    /// The fast path of [`Core::mark_exited`], for an actor that needs no cleanup.
+    ///
+    /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
+    /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
+    /// [`Core::mark_torn_down`] follows, as after any exit.
+    pub(crate) fn exit_if_plain(&self) -> bool {
+        let mut lifecycle = self.lifecycle.lock();
+        let is_plain = matches!(lifecycle.exit_state, ExitState::Running)
+            && self.parent.is_none()
+            && lifecycle.bonds.is_none()
+            && !lifecycle.is_listed
+            && !lifecycle.may_have_tasks_or_waiters();
+        if is_plain {
+            lifecycle.exit_state = ExitState::Exited(ExitReason::Normal.into());
+        }
+        is_plain
+    }
+
+    /// Records that the actor has released everything that it held, and wakes those who await its exit.
+    pub(crate) fn mark_torn_down(&self, reason: &ExitReason) {
+        let waiters = {
+            let mut lifecycle = self.lifecycle.lock();
+            lifecycle.is_torn_down = true;
+            let Some(extras) = lifecycle.extras.if_set() else { return };
+            std::mem::take(&mut extras.exit_waiters)
+        };
+
+        for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
+            (waiter.notify)(reason);
+        }
+    }
+}
+
+/// How far the exit has come.
+impl Core {
+    /// Whether the actor's code has ended, or will end at its next await point.
+    pub(crate) fn is_doomed(&self) -> bool {
+        !matches!(self.lifecycle.lock().exit_state, ExitState::Running)
+    }
+
+    /// Whether the actor's code and its tasks have ended.
+    pub(crate) fn has_stopped(&self) -> bool {
+        matches!(
+            self.lifecycle.lock().exit_state,
+            ExitState::Lingering { .. } | ExitState::Exited(_)
+        )
+    }
+
+    /// The exit reason of an actor that is only waiting for its children.
+    pub(crate) fn lingering_reason(&self) -> Option<ExitReason> {
+        match &self.lifecycle.lock().exit_state {
+            ExitState::Lingering { reason, .. } => Some(reason.to_reason()),
+            ExitState::Running | ExitState::Decided(_) | ExitState::Exited(_) => None,
+        }
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        self.lifecycle.lock().has_exited()
+    }
+
+    /// The exit reason, if the actor has exited.
+    pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
+        self.lifecycle.lock().reason_if_exited().cloned()
+    }
 }
 
 impl Lifecycle {
@@ -264,7 +393,11 @@ impl Lifecycle {
         self.extras.is_allocated()
     }
 
-    fn exit_reason(&self) -> Option<&ExitReason> {
+    fn has_exited(&self) -> bool {
+        matches!(self.exit_state, ExitState::Exited(_))
+    }
+
+    fn reason_if_exited(&self) -> Option<&ExitReason> {
         match &self.exit_state {
             ExitState::Exited(reason) => Some(reason),
             ExitState::Running | ExitState::Decided(_) | ExitState::Lingering { .. } => None,

@@ -56,6 +56,7 @@ pub(super) fn serve<'a, A: Actor>(
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                         Continuation::run(info, actor, state.cx())?;
                     }
+                    // The handler needs baggage: a tracing span, or the token by which a drain follows the work.
                     Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
                         let cell = state.cell();
                         traced::info(actor, info, state.cx(), cell).await?;

@@ -22,7 +22,7 @@ impl<M: Send + 'static> Mailbox<M> {
         let mut locked = self.shared.locked.lock();
         let Locked { state, queue } = &mut *locked;
         let count = messages.len();
-        if state.refuses_messages || count == 0 {
+        if state.stopping.refuses_messages() || count == 0 {
             // Nothing is queued, so there is no reason to pause the sender. The caller refuses what stays in `messages`.
             return Verdict::Go;
         }

@@ -84,7 +84,9 @@ impl AnyMailbox {
         poll_fn(|cx| {
             let mut locked = self.locked.lock();
             let state = &mut locked.state;
-            if waiter.may_claim_room(state) && (state.refuses_messages || !state.is_full(method)) {
+            if waiter.may_claim_room(state)
+                && (state.stopping.refuses_messages() || !state.is_full(method))
+            {
                 return Poll::Ready(());
             }
 

@@ -17,6 +17,7 @@ use super::*;
 use crate::Supervisor;
 use crate::mailbox::queue::Queue;
 use crate::message::erased::ActorType;
+use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::BoxFuture;
 

@@ -2,9 +2,8 @@
 
 use super::guards::Guards;
 use super::remote_casts::RemoteCasts;
-use super::typed::{ALWAYS, NEVER};
 use super::waiting_senders::{WaitFor, WaitList, Wakeups};
-use super::{REMOTE_BYTES_MAX, State, StopRequest};
+use super::{REMOTE_BYTES_MAX, State};
 use crate::drain::work_tracking::{Incoming, Inlet};
 use crate::lazy::Unset;
 use crate::ordered::OrdMap;
@@ -46,6 +45,12 @@ impl Unset for Pressure {
 }
 
 impl State {
+    /// If this is `false`, no sender waits for room, and there are no bytes from other nodes to account for.
+    #[inline]
+    pub(super) fn may_have_backpressure(&self) -> bool {
+        self.pressure.is_allocated()
+    }
+
     #[inline]
     pub(super) fn is_watched(&self) -> bool {
         self.pressure.watches.iter().any(Inlet::is_open)
@@ -75,18 +80,6 @@ impl State {
             wakeups.append(guards.waiting.take_all());
         }
         Some(wakeups)
-    }
-
-    /// Returns the count of handled messages at which the actor must start checking for a stop request and for waiting
-    /// senders.
-    pub(super) fn attention_threshold(&self, capacity: u64) -> u64 {
-        if matches!(self.stop_request, StopRequest::Now(_)) || self.pressure.waiting.has_senders() {
-            ALWAYS
-        } else if self.pressure.waiting.is_empty() {
-            NEVER
-        } else {
-            self.pushed.saturating_sub(capacity / 2)
-        }
     }
 
     /// Whether senders on other nodes may resume, at this count of handled messages.

@@ -11,6 +11,7 @@ use super::*;
 use crate::Supervisor;
 use crate::mailbox::queue::Queue;
 use crate::message::erased::ActorType;
+use crate::reason::ExitReason;
 use crate::testing::Woken;
 
 fn poll<T>(future: impl Future<Output = T>, woken: &Arc<Woken>) -> Poll<T> {

@@ -2,6 +2,14 @@
 //!
 //! Senders append to a queue under a lock. The actor takes the whole queue as its next batch, and handles that batch outside
 //! the lock. If the queue is empty, the actor waits, and the next sender wakes it.
+//!
+//! Three counters divide the accepted messages, from the oldest to the newest:
+//!
+//! ```text
+//! 0              handled                   taken             pushed
+//! ├─── handled ─────┼── the actor's batch ───┼─── the queue ───┤
+//!                   └───────── the mailbox's length ───────────┘
+//! ```
 
 mod overflow;
 #[cfg(test)]
@@ -17,20 +25,15 @@ use coarsetime::Instant;
 use super::contention::Backoff;
 use super::pressure::Pressure;
 use super::queue::Queue;
-use super::stopping::StopRequest;
+use super::stopping::Stopping;
 use super::sync::{AtomicU64, Mutex, MutexGuard};
+use super::thresholds::{Attention, KnownRoom};
 use super::{AnyQueue, Item, Overflow};
 use crate::lazy::{LazyBox, SmallReason};
 use crate::reason::ExitReason;
 
 /// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
 const IDLE_SLOTS_MAX: usize = 32;
-
-/// A threshold that every count of messages has reached.
-pub(super) const ALWAYS: u64 = 0;
-
-/// A threshold that no count of messages reaches.
-pub(super) const NEVER: u64 = u64::MAX;
 
 /// The mailbox of an actor whose messages have the type `M`.
 ///
@@ -59,9 +62,8 @@ pub(crate) struct Shared<Q: ?Sized> {
     pub(super) handled: AtomicU64,
     /// How many messages the actor has set aside until their guard holds. Only the actor writes it.
     pub(super) postponed: AtomicU64,
-    /// Once `handled` reaches this value, the actor checks between messages for a stop request and for waiting senders. It
-    /// is written under the lock, and is [`NEVER`] while there is neither.
-    pub(super) attention_threshold: AtomicU64,
+    /// Tells the actor to interrupt its batch for a stop request or for waiting senders.
+    pub(super) attention: Attention,
 
     /// The number of unhandled messages, in the queue and the actor's batch together, at which the mailbox is full.
     pub(super) capacity: u64,
@@ -87,28 +89,15 @@ pub(super) struct Locked<Q: ?Sized> {
 
 type LockedQueue<'a, M> = MutexGuard<'a, Locked<Queue<Item<M>>>>;
 
-/// The bookkeeping of the queue. The fields that every push touches come first, so that they share a cache line.
+/// The bookkeeping of the queue. The fields that every push writes come first, so that they share a cache line.
 #[repr(C)]
 pub(super) struct State {
-    /// How many messages were ever accepted and not evicted. The mailbox's length is `pushed - handled`.
+    /// How many messages were ever accepted and not evicted.
     pub(super) pushed: u64,
-    /// There is known to be room until `pushed` reaches this value, so senders need not read `handled` before then. Setting
-    /// it to [`ALWAYS`] sends every push down the slow path.
-    pub(super) room_check_threshold: u64,
+    /// The room that the last check has found. Senders need not read `handled` until it is used up.
+    pub(super) known_room: KnownRoom,
     /// Whether the actor has found the queue empty, so that the next sender must wake it.
     pub(super) is_actor_waiting: bool,
-
-    // A drain sets these three in order. A stop sets only `is_closed`, and its exit then sets `refuses_messages`.
-    /// Whether new messages are refused. The actor may still be handling the queued ones, and events still arrive.
-    pub(super) refuses_messages: bool,
-    /// Whether the actor has handled everything that was queued.
-    pub(super) is_drained: bool,
-    /// Whether the actor takes nothing more from the mailbox, so events are dropped too.
-    pub(super) is_closed: bool,
-
-    /// Whether the exiting actor has left a cast unhandled. The calls behind that cast must then fail, because their
-    /// replies would seem to confirm it.
-    pub(super) has_unhandled_cast: bool,
 
     /// The value of `pushed` when the actor last took the queue.
     pub(super) taken: u64,
@@ -117,10 +106,10 @@ pub(super) struct State {
     /// When the first message of the actor's current batch arrived.
     pub(super) batch_queued_at: Instant,
 
-    /// The senders that wait for room, and the size of the messages from other nodes. It is allocated by the first write.
+    /// The senders that wait for room, and the size of the messages from other nodes.
     pub(super) pressure: LazyBox<Pressure>,
-    /// Whether the actor has been asked to stop, at once or after the queued messages.
-    pub(super) stop_request: StopRequest,
+    /// Whether the actor has been asked to stop, and what the mailbox still accepts.
+    pub(super) stopping: Stopping,
 }
 
 impl<M: Send + 'static> Mailbox<M> {
@@ -129,7 +118,7 @@ impl<M: Send + 'static> Mailbox<M> {
         let shared = Shared {
             handled: AtomicU64::new(0),
             postponed: AtomicU64::new(0),
-            attention_threshold: AtomicU64::new(NEVER),
+            attention: Attention::not_needed(),
             capacity,
             backoff: Backoff::new(),
             overflow,
@@ -155,7 +144,9 @@ impl<M: Send + 'static> Mailbox<M> {
             Some(locked) => locked,
             None => self.lock_contended(),
         };
-        if locked.state.refuses_messages || locked.state.is_room_check_due() {
+
+        // After a stop, messages are accepted until the exit takes what is left in the queue. A drain refuses them at once.
+        if locked.state.stopping.refuses_messages() || !locked.state.has_known_room() {
             return Err(message);
         }
 
@@ -195,8 +186,7 @@ impl<M: Send + 'static> Mailbox<M> {
         task: &Context<'_>,
     ) -> Poll<Result<(), SmallReason>> {
         let mut locked = self.shared.locked.lock();
-        // Without `pressure`, no sender waits for room, and there are no bytes from other nodes to account for.
-        if locked.state.pressure.is_allocated() || locked.state.is_asked_to_stop() {
+        if locked.state.may_have_backpressure() || locked.state.stopping.is_requested() {
             return self.take_slow_path(locked, batch, task);
         }
 
@@ -238,10 +228,9 @@ impl<M: Send + 'static> Mailbox<M> {
         task: &Context<'_>,
     ) -> Poll<Result<(), SmallReason>> {
         let has_queued = !locked.queue.is_empty();
-        if locked.state.is_asked_to_stop()
-            && let Some(reason) = locked.state.take_exit_reason(has_queued)
+        if locked.state.stopping.is_requested()
+            && let Some(reason) = locked.state.stopping.close_if_due(has_queued)
         {
-            locked.state.is_closed = true;
             return Poll::Ready(Err(reason));
         }
 
@@ -289,24 +278,14 @@ impl State {
     fn new(capacity: u64) -> Self {
         Self {
             pushed: 0,
-            room_check_threshold: capacity,
+            known_room: KnownRoom::new(capacity),
             is_actor_waiting: false,
-            refuses_messages: false,
-            is_drained: false,
-            is_closed: false,
-            has_unhandled_cast: false,
             taken: 0,
             queued_at: Instant::from_ticks(0),
             batch_queued_at: Instant::from_ticks(0),
             pressure: LazyBox::default(),
-            stop_request: StopRequest::No,
+            stopping: Stopping::NOT_BEGUN,
         }
-    }
-
-    /// Whether a sender must check for room, instead of relying on the result of the last check.
-    #[inline]
-    fn is_room_check_due(&self) -> bool {
-        self.pushed >= self.room_check_threshold
     }
 
     /// Records that `count` messages are added to the queue. `count` must be at least 1.

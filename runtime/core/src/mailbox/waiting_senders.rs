@@ -16,7 +16,6 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use super::remote_backpressure::Paused;
-use super::sync::Ordering;
 use super::typed::State;
 use super::{AnyMailbox, AnyQueue, Refused};
 use crate::drain::work_tracking::Incoming;
@@ -277,7 +276,7 @@ impl AnyMailbox {
         baggage: Option<Box<Baggage>>,
     ) -> bool {
         let mut locked = self.locked.lock();
-        if locked.state.refuses_messages {
+        if locked.state.stopping.refuses_messages() {
             return false;
         }
 
@@ -301,7 +300,7 @@ impl AnyMailbox {
             let appended = poll_fn(|cx| {
                 let mut locked = self.locked.lock();
                 let state = &mut locked.state;
-                if state.refuses_messages {
+                if state.stopping.refuses_messages() {
                     return Poll::Ready(Err(Refused::Closed(())));
                 }
                 if state.is_full(method) {
@@ -344,9 +343,7 @@ impl AnyMailbox {
         if has_just_arrived {
             // An empty mailbox reserves nothing, or a woken sender that is not polled would block it for good.
             let is_empty = state.pushed <= self.handled();
-            return state.pushed < state.room_check_threshold
-                || self.has_free_room(state)
-                || is_empty;
+            return state.has_known_room() || self.has_free_room(state) || is_empty;
         }
 
         let waiting = &mut state.pressure.waiting;
@@ -367,19 +364,19 @@ impl AnyMailbox {
     /// message.
     #[inline]
     pub(crate) fn needs_attention(&self) -> bool {
-        self.handled() >= self.attention_threshold.load(Ordering::Acquire)
+        self.attention.is_due(self.handled())
     }
 
     /// Updates the count of handled messages at which the actor must start checking the mailbox.
     pub(super) fn update_attention(&self, state: &State) {
-        self.attention_threshold.store(state.attention_threshold(self.capacity), Ordering::Release);
+        self.attention.update(state, self.capacity);
     }
 
     /// Wakes a waiting sender for the room that the actor has made by taking one message.
     pub(crate) fn make_room(&self) {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
-        if !state.pressure.is_allocated() {
+        if !state.may_have_backpressure() {
             return;
         }
 

@@ -270,7 +270,7 @@ impl Node {
         }
 
         // This comes last, so that observers of the exit find the name free, the mailbox closed and the signals sent.
-        cell.core().notify_exit_waiters(&reason);
+        cell.core().mark_torn_down(&reason);
         true
     }
 
@@ -290,7 +290,7 @@ impl Node {
         self.0.cells.remove(&core.pid().serial());
         self.log_exit(core, reason);
         // A waiter may have been added meanwhile, for example by a call that was discarded above.
-        core.notify_exit_waiters(reason);
+        core.mark_torn_down(reason);
         true
     }
 

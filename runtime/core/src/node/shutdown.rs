@@ -133,7 +133,7 @@ impl Node {
     }
 
     async fn kill_all(&self, mut left: Vec<Arc<dyn AnyCell>>) {
-        left.retain(|cell| cell.core().exit_reason().is_none());
+        left.retain(|cell| !cell.core().has_exited());
         if left.is_empty() {
             return;
         }

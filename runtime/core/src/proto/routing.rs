@@ -94,7 +94,7 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     }
 
     /// Binds to an instance that a sender has located, unless that could reorder casts.
-    pub(crate) fn offer(&mut self, binding: T) {
+    pub(crate) fn bind_if_settled(&mut self, binding: T) {
         if !self.is_driven && self.in_flight.is_none() {
             self.binding = Some(binding);
         }

@@ -77,7 +77,7 @@ impl Router {
 
             let (caller, admitted) = oneshot::channel();
             // This lists the router, so that a drain waits for the call.
-            self.casting();
+            self.cast_state();
             route.wait(Caller::Sent(caller), Caller::is_closed);
             self.unlock_and_start_driver(route);
             admitted

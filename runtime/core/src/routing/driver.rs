@@ -195,7 +195,7 @@ impl Driver {
                 self.waited = Duration::ZERO;
                 self.room_retry = Retry::default();
             }
-            Err(Unsent::Closed) => {
+            Err(Unsent::Unavailable) => {
                 router.route.lock().put_back(cast);
                 if router.pool().is_some() {
                     // The members could refuse one after another, so each refusal is followed by a pause.
@@ -207,7 +207,7 @@ impl Driver {
             Err(Unsent::Undeliverable(error)) => {
                 router.drop_casts(vec![cast], &DeadLetterReason::BadMessage(error.to_string()));
             }
-            Err(Unsent::Full | Unsent::QueueFull) => Box::pin(self.wait_for_room(&to, cast)).await,
+            Err(Unsent::Full) => Box::pin(self.wait_for_room(&to, cast)).await,
         }
     }
 

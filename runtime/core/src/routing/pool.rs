@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::locator::{Location, Retry, Vacancy};
 use super::returns::Receipt;
-use super::router::{Attempt, Instance, Router, Unsent};
+use super::router::{Instance, Router, Unsent};
 use super::wait_clock::Stamp;
 use crate::error::CastError;
 use crate::mailbox::Fill;
@@ -124,20 +124,16 @@ impl Pool {
         &self,
         router: &Arc<Router>,
         message: &mut dyn AnyMessage,
-    ) -> Attempt {
+    ) -> Result<(), Unsent> {
         if router.route.lock().is_driven() {
-            return Attempt::MustQueue;
+            return Err(Unsent::Unavailable);
         }
 
         let lane = LaneKey::of_sender().for_receiver_type(router.context.actor);
         let Some(offer) = self.offer(router, message, lane, None) else {
-            return Attempt::MustQueue;
+            return Err(Unsent::Unavailable);
         };
-        match offer.sent {
-            Ok(()) => Attempt::Sent,
-            Err(Unsent::Closed) => Attempt::MustQueue,
-            Err(unsent) => Attempt::Failed(unsent),
-        }
+        offer.sent
     }
 
     /// Offers a cast to one member after another, until one takes it or none has room. Returns `None` if the group has no
@@ -161,7 +157,7 @@ impl Pool {
                 Err(why) => Err(Unsent::Undeliverable(CastError::BadMessage(why))),
             };
 
-            if is_last || !matches!(sent, Err(Unsent::Full | Unsent::Closed)) {
+            if is_last || !matches!(sent, Err(Unsent::Full | Unsent::Unavailable)) {
                 return Some(Offer { member, sent });
             }
             tried.push(member.pid().clone());

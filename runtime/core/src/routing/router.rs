@@ -3,9 +3,15 @@
 //! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
 //! router binds to the current instance, and sends casts straight to it. While there is none, it queues them, and a
 //! background task, the [driver](super::driver), finds the next instance and sends them in order.
+//!
+//! | State of the route | Meaning | A new cast |
+//! |---|---|---|
+//! | Bound | It has a [`Binding`]: the current instance, and where that was found. | is sent, once `init` has ended |
+//! | Unbound | No instance is known. | binds the route if it can, or is queued |
+//! | Queueing | The driver is at work on earlier messages. | is queued behind them |
 
+mod cast_state;
 mod cast_wait;
-mod casting;
 mod instance;
 mod lookup;
 mod queue;
@@ -16,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
-pub(super) use self::casting::Casting;
+pub(super) use self::cast_state::CastState;
 pub(super) use self::instance::{Binding, Instance};
 pub(super) use self::queue::Queued;
 use super::address::Context;
@@ -43,11 +49,11 @@ pub(crate) struct Router {
     /// The current instance, and the queue of messages that wait for one.
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
-    casting: OnceLock<Casting>,
+    cast_state: OnceLock<CastState>,
 
-    /// The open calls whose sender has sent nothing since. A retry of any other call would arrive out of order.
+    /// Each sender's last message, if that is an unanswered call. Only those calls can be retried without reordering.
     pub(super) retryable_calls: OnceLock<Arc<RetryableCalls>>,
-    /// Whether [`Router::relay`], a shortcut that only the first call may take, has been tried.
+    /// Whether a call has tried [`Router::relay`], which skips the round trip that asks for the pid. Only the first may.
     has_relayed: AtomicBool,
 }
 
@@ -65,23 +71,12 @@ pub(super) enum Mode {
     Fixed(Box<Fixed>),
 }
 
-/// The outcome of an attempt to send a cast.
-pub(super) enum Attempt {
-    /// The cast was accepted.
-    Sent,
-    Failed(Unsent),
-    /// No instance can take the cast yet.
-    MustQueue,
-}
-
-/// Why a cast was not sent.
+/// Why an instance did not get a cast.
 pub(super) enum Unsent {
     /// The mailbox, or the connection to its node, is full.
     Full,
-    /// The router's own queue is full.
-    QueueFull,
-    /// This instance accepts no more messages, but the next one may.
-    Closed,
+    /// No instance can take the cast now, but one may later.
+    Unavailable,
     /// No instance would accept the cast, or there will be no further instance.
     Undeliverable(CastError),
 }
@@ -93,7 +88,7 @@ impl Router {
             key,
             mode,
             route: Mutex::default(),
-            casting: OnceLock::new(),
+            cast_state: OnceLock::new(),
             retryable_calls: OnceLock::new(),
             has_relayed: AtomicBool::new(false),
         }
@@ -101,55 +96,52 @@ impl Router {
 
     /// Sends or queues a cast, without waiting. The message is moved out of `message` if a local mailbox or the queue takes it.
     pub(crate) fn cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
-        // A pid has no next instance, so there is nothing to queue for.
-        if let Mode::Fixed(fixed) = &self.mode {
-            return fixed.cast(message);
-        }
+        let sent = match &self.mode {
+            Mode::Successive => self.send_to_current_instance(message),
+            Mode::Pool(pool) => pool.send_directly(self, message),
+            // A pid has no next instance, so there is nothing to queue for.
+            Mode::Fixed(fixed) => return fixed.cast(message),
+        };
 
-        match self.send_or_enqueue(message) {
-            Ok(()) => Ok(()),
-            Err(unsent) => Err(self.refuse(message, unsent)),
-        }
-    }
-
-    fn send_or_enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
-        match self.send_directly(message) {
-            Attempt::Sent => Ok(()),
-            Attempt::Failed(unsent) => Err(unsent),
-            Attempt::MustQueue => self.enqueue(message),
-        }
+        let error = match sent {
+            Ok(()) => return Ok(()),
+            Err(Unsent::Unavailable) => match self.enqueue(message) {
+                Ok(()) => return Ok(()),
+                Err(error) => error,
+            },
+            Err(Unsent::Full) => CastError::Overloaded,
+            Err(Unsent::Undeliverable(error)) => error,
+        };
+        Err(self.refuse(message, error))
     }
 
     /// Sends a cast to the current instance, if that is running and no earlier message is queued.
-    fn send_directly(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Attempt {
-        if let Some(pool) = self.pool() {
-            return pool.send_directly(self, message);
-        }
-
+    fn send_to_current_instance(
+        self: &Arc<Self>,
+        message: &mut dyn AnyMessage,
+    ) -> Result<(), Unsent> {
+        // A retried call would arrive after this cast.
         self.forbid_retry_of_previous_call();
 
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
             // No instance is known, or the driver is still sending earlier messages.
-            return Attempt::MustQueue;
+            return Err(Unsent::Unavailable);
         };
         if binding.is_starting() {
             // The instance's `init` may still fail.
-            return Attempt::MustQueue;
+            return Err(Unsent::Unavailable);
         }
 
         // Each sender keeps to one lane, an ordered stream within the connection to another node.
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         let queued_since = None;
-        match self.send_and_unlock(route, &binding.instance, message, lane, queued_since) {
-            Ok(()) => Attempt::Sent,
-            Err(Unsent::Closed) => {
-                // The instance is exiting or unreachable, so the cast waits for the next one.
-                self.unbind(binding.instance.pid());
-                Attempt::MustQueue
-            }
-            Err(unsent) => Attempt::Failed(unsent),
+        let sent = self.send_and_unlock(route, &binding.instance, message, lane, queued_since);
+        if matches!(sent, Err(Unsent::Unavailable)) {
+            // The instance is exiting or unreachable, so the cast waits for the next one.
+            self.unbind(binding.instance.pid());
         }
+        sent
     }
 
     /// Locks the route, drops an outdated binding, and binds to the current instance if that needs no waiting.
@@ -162,13 +154,11 @@ impl Router {
             route.unbind();
         }
 
-        // Another node sends back the casts that reach a closed mailbox. A message to a new instance could overtake those,
-        // so the route changes instances only once every earlier cast is known to be in a mailbox.
         if route.binding().is_none()
-            && route.is_settled(Receipt::is_confirmed)
+            && earlier_casts_are_delivered(&mut route)
             && let Some(location) = locator.locate_now(&self.key)
         {
-            route.offer(self.bind(location));
+            route.bind_if_settled(self.new_binding(location));
         }
         route
     }
@@ -181,14 +171,14 @@ impl Router {
         }
     }
 
-    /// Accepts a cast into the queue, and starts the driver unless it is running.
-    fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+    /// Accepts a cast into the queue, and starts the driver unless it is running. A full queue fails with `Overloaded`.
+    fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
         let metadata = self.reserve_room(message)?;
 
         // Check for a shutdown under the lock, so that the shutdown finds every cast that was accepted.
         let mut route = self.route.lock();
         if self.context.is_closed() {
-            return Err(Unsent::Undeliverable(CastError::NoProc));
+            return Err(CastError::NoProc);
         }
 
         route.enqueue(Queued { message: message.boxed(), metadata });
@@ -198,25 +188,30 @@ impl Router {
 
     /// Drops a cast that was not accepted, and returns the error for its sender.
     #[cold]
-    fn refuse(&self, message: &mut dyn AnyMessage, unsent: Unsent) -> CastError {
+    fn refuse(&self, message: &mut dyn AnyMessage, error: CastError) -> CastError {
         message.discard();
 
-        match unsent {
-            Unsent::Full | Unsent::QueueFull => {
-                let actor = (message.actor_type().name)();
-                let address = self.context.address_of(&self.key);
-                self.context.node.report_problem(Loss::MailboxFull.problem(actor, &address));
-                CastError::Overloaded
-            }
-            Unsent::Closed => CastError::NoProc,
-            Unsent::Undeliverable(error) => error,
+        if matches!(error, CastError::Overloaded) {
+            let actor = (message.actor_type().name)();
+            let address = self.context.address_of(&self.key);
+            self.context.node.report_problem(Loss::MailboxFull.problem(actor, &address));
         }
+        error
     }
 
     /// Returns the pool of members, if the address is a process group.
     pub(super) fn pool(&self) -> Option<&Pool> {
         if let Mode::Pool(pool) = &self.mode { Some(pool) } else { None }
     }
+}
+
+/// Whether every accepted cast is known to be in a mailbox.
+///
+/// Only then may the route change instances. Another node sends back the casts that reach a closed mailbox, and a message to a
+/// new instance could overtake those.
+#[inline]
+fn earlier_casts_are_delivered(route: &mut ActiveRoute) -> bool {
+    route.is_settled(Receipt::is_confirmed)
 }
 
 impl Drop for Router {
@@ -226,8 +221,8 @@ impl Drop for Router {
         }
 
         // The node lists each router that has cast, so that it can find their queues.
-        if let Some(casting) = self.casting.get() {
-            self.context.unregister(casting.id);
+        if let Some(cast_state) = self.cast_state.get() {
+            self.context.unregister(cast_state.id);
         }
     }
 }

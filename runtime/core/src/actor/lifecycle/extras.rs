@@ -40,6 +40,15 @@ impl Unset for Extras {
 }
 
 impl Core {
+    /// Records the tasks that must stop before the exit is reported.
+    pub(crate) fn set_stopping_tasks(&self, stopped: TasksStopped) {
+        self.lifecycle.lock().extras.stopping_tasks = Some(stopped);
+    }
+
+    pub(crate) fn take_stopping_tasks(&self) -> Option<TasksStopped> {
+        self.lifecycle.lock().extras.if_set()?.stopping_tasks.take()
+    }
+
     /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.
     pub(crate) fn slot(&self) -> Option<LentSlot> {
         self.lifecycle.lock().extras.slot.clone()

@@ -14,7 +14,7 @@ const END_WAITERS_SWEEP: usize = 64;
 
 /// A callback that waits for an actor to stop or exit.
 pub(super) struct ExitWaiter {
-    at: NotifyAt,
+    pub(super) at: NotifyAt,
     pub(super) notify: Box<dyn FnOnce(&ExitReason) + Send>,
     gave_up: Box<dyn Fn() -> bool + Send>,
 }
@@ -82,7 +82,7 @@ impl Core {
         gave_up: Box<dyn Fn() -> bool + Send>,
     ) {
         let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.exit_reason().is_some() {
+        if lifecycle.has_exited() {
             drop(lifecycle);
             return act();
         }
@@ -94,7 +94,7 @@ impl Core {
     /// Intercepts the actor's first stop request: `act` is called instead of stopping the actor.
     pub(crate) fn at_stop(&self, act: Box<dyn FnOnce(&ExitReason) + Send>) {
         let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.exit_reason().is_none() {
+        if !lifecycle.has_exited() {
             let gave_up = Box::new(|| false);
             lifecycle.extras.exit_waiters.push(ExitWaiter {
                 at: NotifyAt::StopRequested,
@@ -141,20 +141,6 @@ impl Core {
             }),
         });
         receiver
-    }
-
-    /// Notifies the exit waiters. Called after the actor has released everything that it held.
-    pub(crate) fn notify_exit_waiters(&self, reason: &ExitReason) {
-        let waiters = {
-            let mut lifecycle = self.lifecycle.lock();
-            lifecycle.is_torn_down = true;
-            let Some(extras) = lifecycle.extras.if_set() else { return };
-            std::mem::take(&mut extras.exit_waiters)
-        };
-
-        for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
-            (waiter.notify)(reason);
-        }
     }
 }
 

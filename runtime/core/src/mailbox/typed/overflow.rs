@@ -36,11 +36,11 @@ impl<M: Send + 'static> Mailbox<M> {
             None => self.lock_contended(),
         };
         let state = &mut locked.state;
-        if state.refuses_messages {
+        if state.stopping.refuses_messages() {
             return Err(Refused::Closed(message));
         }
 
-        if origin.bytes() > 0 || state.is_room_check_due() {
+        if origin.bytes() > 0 || !state.has_known_room() {
             let admission = self.admit(state, (self.guarded_method_of)(&message), origin);
             if admission != Admission::Append {
                 return self.push_when_full(locked, message, baggage, admission);

@@ -184,7 +184,7 @@ impl World {
                 self.next += 1;
             }
             (Sender::Locating, _) => {
-                self.route.offer(self.open);
+                self.route.bind_if_settled(self.open);
                 self.sender = Sender::Admitted(self.open);
             }
             (Sender::Admitted(to), _) => {

@@ -14,13 +14,13 @@ use crate::routing::error::RefError;
 use crate::routing::first::first;
 use crate::routing::locator::{CAST_WAIT_MAX, Need};
 use crate::routing::pool::Pool;
-use crate::routing::router::{Binding, Casting, Router};
+use crate::routing::router::{Binding, CastState, Router};
 
 impl Driver {
     /// Waits for an instance, or until there is a reason to look at the queue again.
     pub(super) async fn locate(&mut self) {
         let router = Arc::clone(&self.router);
-        let Casting { clock, supervision_changed, .. } = router.casting();
+        let CastState { clock, supervision_changed, .. } = router.cast_state();
         let changed = supervision_changed.notified();
         if router.context.is_closed() {
             return router.abandon();
@@ -51,7 +51,7 @@ impl Driver {
         }
 
         if let Some(Ok(location)) = found {
-            let bound = router.bind(location);
+            let bound = router.new_binding(location);
             router.route.lock().located(bound);
             self.refusal = None;
         } else if !self.is_supervised() {
@@ -66,7 +66,7 @@ impl Driver {
     fn time_to_expiry(&self) -> Duration {
         let oldest = self.router.route.lock().oldest().map(|cast| cast.metadata.accepted_at);
         match oldest {
-            Some(accepted_at) => self.router.casting().clock.lock().time_left(accepted_at),
+            Some(accepted_at) => self.router.cast_state().clock.lock().time_left(accepted_at),
             None => CAST_WAIT_MAX,
         }
     }
@@ -87,7 +87,7 @@ impl Driver {
             None
         };
         let answered = async { Some(group.is_reserved_by_peer(&router.context.node).await) };
-        let clock = &router.casting().clock;
+        let clock = &router.cast_state().clock;
         clock.lock().start();
         let answer = first(joined, answered).await;
         clock.lock().stop();
@@ -125,7 +125,7 @@ impl Driver {
     /// Turns the casts whose time is up into dead letters.
     fn drop_expired(&self) {
         let router = &self.router;
-        let Casting { clock, removal_count, .. } = router.casting();
+        let CastState { clock, removal_count, .. } = router.cast_state();
         let expired = router
             .route
             .lock()
@@ -158,7 +158,7 @@ impl Driver {
 
         loop {
             let changed = first(
-                router.casting().supervision_changed.notified(),
+                router.cast_state().supervision_changed.notified(),
                 context.locator.changed(key),
             );
             if context.is_closed() {

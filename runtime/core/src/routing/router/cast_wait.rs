@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Attempt, Casting, Instance, Mode, Router, Unsent};
+use super::{CastState, Instance, Mode, Router, Unsent};
 use crate::actor::cell::AnyCell;
 use crate::call::tracking::CalledMethod;
 use crate::diagnostics::awaiting::Callee;
@@ -32,18 +32,16 @@ impl Router {
             return fixed.cast_wait(message).await;
         }
 
-        let removal_count = &self.casting().removal_count;
+        let removal_count = &self.cast_state().removal_count;
         let removals_before = removal_count.load(Ordering::Acquire);
 
-        let mut attempt = self.send_directly(message);
-        loop {
-            match attempt {
-                Attempt::Sent => return Ok(()),
-                Attempt::Failed(Unsent::Closed) => return Err(CastError::NoProc),
-                Attempt::Failed(Unsent::Undeliverable(error)) => return Err(error),
-                Attempt::Failed(Unsent::Full | Unsent::QueueFull) | Attempt::MustQueue => {}
-            }
+        match self.send_directly(message) {
+            Ok(()) => return Ok(()),
+            Err(Unsent::Undeliverable(error)) => return Err(error),
+            Err(Unsent::Full | Unsent::Unavailable) => {}
+        }
 
+        loop {
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
             // there. The wait is boxed, so that the future of a cast that need not wait stays small.
             Box::pin(self.wait_for_room(message.called())).await?;
@@ -51,27 +49,33 @@ impl Router {
                 return Err(CastError::NoProc);
             }
 
-            attempt = match self.send_or_enqueue_if_full(message) {
-                Ok(()) => Attempt::Sent,
-                Err(unsent) => Attempt::Failed(unsent),
-            };
+            match self.send_or_enqueue(message) {
+                Err(CastError::Overloaded) => {}
+                outcome => return outcome,
+            }
         }
     }
 
-    /// Like `send_or_enqueue`, but also queues a cast that finds the mailbox full.
-    fn send_or_enqueue_if_full(
-        self: &Arc<Self>,
-        message: &mut dyn AnyMessage,
-    ) -> Result<(), Unsent> {
-        match self.send_or_enqueue(message) {
-            Err(Unsent::Full) => self.enqueue(message),
-            other => other,
+    /// Unlike [`Router::cast`], this also queues a cast that finds the mailbox full.
+    fn send_or_enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
+        match self.send_directly(message) {
+            Ok(()) => Ok(()),
+            Err(Unsent::Full | Unsent::Unavailable) => self.enqueue(message),
+            Err(Unsent::Undeliverable(error)) => Err(error),
+        }
+    }
+
+    #[inline]
+    fn send_directly(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
+        match self.pool() {
+            Some(pool) => pool.send_directly(self, message),
+            None => self.send_to_current_instance(message),
         }
     }
 
     async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
         let room =
-            pin!(first(self.casting().share.wait_for_room(), self.wait_for_room_during_init()));
+            pin!(first(self.cast_state().share.wait_for_room(), self.wait_for_room_during_init()));
         wait_for_room(room, method, &**self).await
     }
 
@@ -81,7 +85,7 @@ impl Router {
             return pending().await;
         }
 
-        let Casting { share, starting, .. } = self.casting();
+        let CastState { share, starting, .. } = self.cast_state();
         loop {
             let next_start = starting.notified();
             if share.has_room_during_init() && self.starting().is_some() {

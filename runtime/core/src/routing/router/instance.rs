@@ -96,7 +96,7 @@ impl Binding {
 
 impl Router {
     /// Prepares an instance that the locator has found for sending.
-    pub(in crate::routing) fn bind(&self, location: Location) -> Arc<Binding> {
+    pub(in crate::routing) fn new_binding(&self, location: Location) -> Arc<Binding> {
         let Context { node, actor, shared_by, locator, .. } = &*self.context;
         let instance = if shared_by.is_some() {
             Instance::of_any_type(node, &location.pid)

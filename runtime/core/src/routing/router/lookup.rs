@@ -100,7 +100,7 @@ impl Router {
             }
 
             // The caller needs a started instance. If the locator finds another one, the caller must queue again.
-            let started = self.bind(self.context.locator.locate(&self.key, need).await?);
+            let started = self.new_binding(self.context.locator.locate(&self.key, need).await?);
             if started.location.pid == bound.location.pid {
                 self.refresh_binding(started);
                 return Ok(bound.instance.clone());
@@ -127,7 +127,7 @@ impl Router {
         }
 
         loop {
-            let next_start = self.casting().starting.notified();
+            let next_start = self.cast_state().starting.notified();
             let admitted = poll_fn(|task| {
                 let Some(bound) = self.starting() else { return Poll::Pending };
                 if purpose == Purpose::Lookup || bound.instance.is_woken_by(task.waker()) {
@@ -220,8 +220,8 @@ impl Router {
     }
 
     async fn locate(&self, need: Need) -> Result<Instance, RefError> {
-        let bound = self.bind(self.context.locator.locate(&self.key, need).await?);
-        self.route.lock().offer(Arc::clone(&bound));
+        let bound = self.new_binding(self.context.locator.locate(&self.key, need).await?);
+        self.route.lock().bind_if_settled(Arc::clone(&bound));
         Ok(bound.instance.clone())
     }
 }

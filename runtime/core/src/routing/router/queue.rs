@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Casting, Router, Unsent};
+use super::{CastState, Router};
 use crate::codec::{Check, Encoding, MethodKey};
 use crate::diagnostics::trace::CapturedTrace;
 use crate::drain::following::{QueuedToken, WorkToken};
@@ -67,22 +67,22 @@ impl Router {
     pub(super) fn reserve_room(
         self: &Arc<Self>,
         message: &dyn AnyMessage,
-    ) -> Result<CastMetadata, Unsent> {
+    ) -> Result<CastMetadata, CastError> {
         self.check_cast(message, None)?;
-        if !self.casting().share.has_room() {
-            return Err(Unsent::QueueFull);
+        if !self.cast_state().share.has_room() {
+            return Err(CastError::Overloaded);
         }
         if self.context.locator.is_gone(&self.key) {
-            return Err(Unsent::Undeliverable(CastError::NoProc));
+            return Err(CastError::NoProc);
         }
 
-        let bytes = encoded_len(&self.context, message).map_err(Unsent::Undeliverable)?;
+        let bytes = encoded_len(&self.context, message)?;
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
         Ok(self.metadata(lane, bytes))
     }
 
     fn metadata(self: &Arc<Self>, lane: LaneKey, bytes: usize) -> CastMetadata {
-        let Casting { share, clock, .. } = self.casting();
+        let CastState { share, clock, .. } = self.cast_state();
         let accepted_at = clock.lock().now();
         CastMetadata {
             lane,

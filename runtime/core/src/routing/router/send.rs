@@ -34,8 +34,8 @@ impl Router {
                     Ok(()) => Ok(()),
                     Err(Refused::Full(())) => Err(Unsent::Full),
                     Err(Refused::Closed(())) => {
-                        self.check_cast(message, Some(to))?;
-                        Err(Unsent::Closed)
+                        self.check_cast(message, Some(to)).map_err(Unsent::Undeliverable)?;
+                        Err(Unsent::Unavailable)
                     }
                 }
             }
@@ -51,7 +51,7 @@ impl Router {
                 }
                 Err(Unsent::Undeliverable(CastError::NoProc))
             }
-            Instance::Remote(_) => Err(Unsent::Closed),
+            Instance::Remote(_) => Err(Unsent::Unavailable),
         }
     }
 
@@ -66,12 +66,12 @@ impl Router {
         lane: LaneKey,
         accepted_at: Option<Stamp>,
     ) -> Result<(), Unsent> {
-        let casting = self.casting();
+        let cast_state = self.cast_state();
         let back = ReturnAddress {
-            router: casting.id,
+            router: cast_state.id,
             // A pool keeps no order, but must learn which member has returned the cast.
             lane: if self.pool().is_some() { to.serial() } else { lane.0 },
-            accepted_at: accepted_at.unwrap_or_else(|| casting.clock.lock().now()),
+            accepted_at: accepted_at.unwrap_or_else(|| cast_state.clock.lock().now()),
         };
 
         let method = message.identify(to.home())?;
@@ -93,9 +93,8 @@ impl Router {
         &self,
         message: &dyn AnyMessage,
         to: Option<&Instance>,
-    ) -> Result<(), Unsent> {
-        self.check_type(message.actor_type(), to)
-            .map_err(|why| Unsent::Undeliverable(CastError::BadMessage(why)))
+    ) -> Result<(), CastError> {
+        self.check_type(message.actor_type(), to).map_err(CastError::BadMessage)
     }
 }
 
@@ -103,7 +102,7 @@ impl From<CastError> for Unsent {
     fn from(error: CastError) -> Self {
         match error {
             CastError::Overloaded => Self::Full,
-            CastError::NoProc | CastError::NoConnection(_) => Self::Closed,
+            CastError::NoProc | CastError::NoConnection(_) => Self::Unavailable,
             CastError::BadMessage(_) | CastError::TooLarge { .. } => Self::Undeliverable(error),
         }
     }

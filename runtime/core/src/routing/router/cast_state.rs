@@ -12,7 +12,7 @@ use crate::routing::dead_letters::DeadLetterReason;
 use crate::routing::wait_clock::WaitClock;
 
 /// The state that a router needs only for casts.
-pub(in crate::routing) struct Casting {
+pub(in crate::routing) struct CastState {
     /// Identifies the router in a [`ReturnAddress`](crate::routing::returns::ReturnAddress).
     pub(super) id: u64,
     /// This router's part of the limit on queued casts.
@@ -29,8 +29,8 @@ pub(in crate::routing) struct Casting {
 
 impl Router {
     /// Returns the state for casts. Its creation lists the router, so that returned casts and a shutdown can find it.
-    pub(in crate::routing) fn casting(self: &Arc<Self>) -> &Casting {
-        self.casting.get_or_init(|| Casting {
+    pub(in crate::routing) fn cast_state(self: &Arc<Self>) -> &CastState {
+        self.cast_state.get_or_init(|| CastState {
             id: self.context.register(Arc::downgrade(self)),
             share: Share::of(&self.context.budget),
             clock: Mutex::default(),
@@ -45,28 +45,28 @@ impl Router {
     /// To avoid that deadlock, an actor that waits for room may queue extra casts. An actor that only asks for the pid
     /// skips the queue, and so does the starting instance itself.
     pub(in crate::routing) fn note_starting(self: &Arc<Self>) {
-        self.casting().starting.notify_waiters();
+        self.cast_state().starting.notify_waiters();
     }
 
     /// Wakes the senders that still wait for room after the queue has emptied. Each cast that leaves the queue wakes only one
     /// sender, so some remain if there were more senders than casts.
     pub(in crate::routing) async fn wake_remaining_senders(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.share.wake_remaining().await;
+        if let Some(cast_state) = self.cast_state.get() {
+            cast_state.share.wake_remaining().await;
         }
     }
 
     /// Makes the driver check again whether its casts may keep waiting.
     pub(in crate::routing) fn wake_driver(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.supervision_changed.notify_waiters();
+        if let Some(cast_state) = self.cast_state.get() {
+            cast_state.supervision_changed.notify_waiters();
         }
     }
 
     /// Makes the accepted casts expire as soon as the address has neither an instance nor a supervisor.
     pub(in crate::routing) fn on_child_removed(&self) {
-        if let Some(casting) = self.casting.get() {
-            casting.clock.lock().note_removal();
+        if let Some(cast_state) = self.cast_state.get() {
+            cast_state.clock.lock().note_removal();
         }
         self.wake_driver();
     }
@@ -80,8 +80,8 @@ impl Router {
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
 
         self.wake_driver();
-        if let Some(casting) = self.casting.get() {
-            casting.share.wake_all();
+        if let Some(cast_state) = self.cast_state.get() {
+            cast_state.share.wake_all();
         }
     }
 }
