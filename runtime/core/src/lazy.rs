@@ -18,7 +18,7 @@ pub(crate) struct LazyBox<T>(Outlined<Box<T>>);
 impl<T> LazyBox<T> {
     /// Borrows the value mutably if it is allocated.
     #[inline]
-    pub(crate) fn if_set(&mut self) -> Option<&mut T> {
+    pub(crate) fn if_allocated(&mut self) -> Option<&mut T> {
         self.0.as_deref_mut()
     }
 

@@ -227,7 +227,7 @@ impl Node {
     /// child's shutdown time instead.
     pub(super) fn on_orphaned(&self, child: &Core) {
         child.note_closing();
-        let time = match child.shutdown() {
+        let time = match child.shutdown_time() {
             Some(Shutdown::Brutal) => return child.kill(ExitReason::Killed),
             Some(Shutdown::After(time)) => time,
             Some(Shutdown::Infinity) | None => return,
@@ -250,7 +250,7 @@ impl Node {
     async fn wait_for_all(&self, exiting: Vec<Arc<dyn AnyCell>>) {
         let began = Instant::now();
         for cell in exiting {
-            let time = match cell.core().shutdown() {
+            let time = match cell.core().shutdown_time() {
                 Some(Shutdown::Brutal) => KILL_TIME,
                 Some(Shutdown::After(time)) => time.saturating_add(KILL_TIME),
                 Some(Shutdown::Infinity) => Duration::MAX,

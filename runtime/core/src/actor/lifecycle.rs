@@ -9,7 +9,7 @@
 //!
 //! ```text
 //! Running
-//!    │  kill, must_delay_exit    it is killed, or its code ends while it has tasks or children
+//!    │  kill, begin_exit         it is killed, or its code ends while it has tasks or children
 //! Decided
 //!    │  begin_lingering          its code and its tasks have ended, but children remain
 //! Lingering
@@ -20,6 +20,9 @@
 //! ```
 //!
 //! An actor with nothing to wait for skips ahead to `mark_exited`, or to its fast path, `exit_if_plain`.
+//!
+//! Code outside of actors learns of an exit through a callback, a [*waiter*](waiters). The node's services, such as the registry,
+//! are called at `mark_exited`. The others are called at `mark_torn_down`, so that they find the actor's name free.
 
 mod extras;
 mod hosting;
@@ -67,7 +70,7 @@ pub(crate) struct Core {
 
 /// The state under an actor's lock, in the order in which it comes into use.
 ///
-/// Read `Outlined` as `Option`, `LazyBox` as `Box` and `SmallReason` as `ExitReason`. They only save memory and code.
+/// To save memory and code, `Outlined` stands in for `Option`, and `SmallReason` for `ExitReason`.
 struct Lifecycle {
     // While the actor starts.
     /// Whether `init` has waited in one of the node's queues, which extends its timeout. See [`start`].
@@ -82,7 +85,7 @@ struct Lifecycle {
     outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node's tables.
     is_listed: bool,
-    /// What few actors need, such as the callbacks that wait for the exit.
+    /// What few actors need, such as waiters. It reads as the default value, and is allocated by the first write.
     extras: LazyBox<Extras>,
     /// The outcome of draining the actor together with its children, once that has ended. See [`hosting`].
     drained: Option<Drained>,
@@ -107,6 +110,14 @@ enum ExitState {
     },
     /// New bonds and names are refused.
     Exited(SmallReason),
+}
+
+/// When an actor whose code has ended can exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExitTiming {
+    Now,
+    /// After its tasks and its children have ended.
+    Delayed,
 }
 
 impl Core {
@@ -215,7 +226,7 @@ impl Core {
     }
 
     /// The actor's shutdown time, if a supervisor started it and it has not exited.
-    pub(crate) fn shutdown(&self) -> Option<Shutdown> {
+    pub(crate) fn shutdown_time(&self) -> Option<Shutdown> {
         self.read_bonds(|bonds| bonds.family.shutdown)?
     }
 }
@@ -224,6 +235,7 @@ impl Core {
 impl Core {
     /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
     pub(crate) fn kill(&self, reason: ExitReason) {
+        // Process groups stop picking the actor. This calls the registry, so it must precede the lock.
         self.note_closing();
 
         let mut lifecycle = self.lifecycle.lock();
@@ -241,38 +253,36 @@ impl Core {
         }
     }
 
-    /// Called when the actor's own code has ended. Returns whether its exit must wait for tasks or children. If so, `reason`
-    /// is fixed as the exit reason unless one is already decided, so that later signals cannot change it.
-    pub(crate) fn must_delay_exit(&self, reason: &ExitReason) -> bool {
-        let lifecycle = &mut *self.lifecycle.lock();
-        let family = lifecycle.bonds.as_mut().map(|bonds| &mut bonds.family);
-        let has_children = family.as_ref().is_some_and(|family| !family.children.is_empty());
+    /// Begins the exit of an actor whose own code has ended.
+    pub(crate) fn begin_exit(&self, reason: &ExitReason) -> ExitTiming {
+        let mut lifecycle = self.lifecycle.lock();
         let has_tasks = lifecycle.extras.stopping_tasks.is_some();
-        if !has_tasks && !has_children {
-            if let Some(family) = family {
-                family.is_closed = true;
-            }
-            return false;
+        if !has_tasks && !lifecycle.has_children() {
+            // Nothing would wait for a child that started from here on.
+            lifecycle.refuse_new_children();
+            return ExitTiming::Now;
         }
 
+        // Fix the reason, so that a signal which arrives during the delay cannot change it.
         if matches!(lifecycle.exit_state, ExitState::Running) {
             lifecycle.exit_state = ExitState::Decided(reason.clone().into());
         }
-        true
+        ExitTiming::Delayed
     }
 
-    /// Returns the exit reason and the children of an actor whose exit was delayed, unless it has no children.
+    /// Continues a delayed exit once the tasks have ended. If the actor has children, it moves to `Lingering`, and the caller
+    /// gets the exit reason and the children to stop. Otherwise there is nothing to wait for.
     pub(crate) fn begin_lingering(&self) -> Option<(ExitReason, Children)> {
-        let lifecycle = &mut *self.lifecycle.lock();
+        let mut lifecycle = self.lifecycle.lock();
         let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
-        let family = &mut lifecycle.bonds.as_mut()?.family;
-        family.is_closed = true;
-        let children = std::mem::take(&mut family.children);
+        let reason = reason.to_reason().bounded();
+
+        lifecycle.refuse_new_children();
+        let children = lifecycle.take_children();
         if children.is_empty() {
             return None;
         }
 
-        let reason = reason.to_reason().bounded();
         lifecycle.exit_state =
             ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
         Some((reason, children))
@@ -343,12 +353,15 @@ impl Core {
         let waiters = {
             let mut lifecycle = self.lifecycle.lock();
             lifecycle.is_torn_down = true;
-            let Some(extras) = lifecycle.extras.if_set() else { return };
+            let Some(extras) = lifecycle.extras.if_allocated() else { return };
             std::mem::take(&mut extras.exit_waiters)
         };
 
-        for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
-            (waiter.notify)(reason);
+        for waiter in waiters {
+            // A waiter for a stop request is dropped, because that request can no longer come.
+            if waiter.at != NotifyAt::StopRequested {
+                (waiter.notify)(reason);
+            }
         }
     }
 }
@@ -387,6 +400,23 @@ impl Core {
 }
 
 impl Lifecycle {
+    fn has_children(&self) -> bool {
+        self.bonds.as_ref().is_some_and(|bonds| !bonds.family.children.is_empty())
+    }
+
+    fn refuse_new_children(&mut self) {
+        if let Some(bonds) = self.bonds.as_mut() {
+            bonds.family.is_closed = true;
+        }
+    }
+
+    fn take_children(&mut self) -> Children {
+        match self.bonds.as_mut() {
+            Some(bonds) => std::mem::take(&mut bonds.family.children),
+            None => Children::default(),
+        }
+    }
+
     /// Tasks and exit waiters are recorded in `extras`, so an actor that has never allocated `extras` has none.
     #[inline]
     fn may_have_tasks_or_waiters(&self) -> bool {

@@ -6,9 +6,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, AnyCell};
-use crate::actor::lifecycle::StartWait;
+use crate::actor::lifecycle::ExitTiming;
+use crate::actor::lifecycle::{ExitTiming, StartWait};
 use crate::diagnostics::deadlocks;
 use crate::error::SpawnError;
 use crate::node::Node;
@@ -179,7 +179,7 @@ impl ExitReporter {
         // Release the permit first, so that a peer which has seen the exit can spawn another actor.
         drop(std::mem::take(&mut self.permit));
         let spawner = self.spawn_reply.take().map(|reply| Spawner { reply, error });
-        if !self.cell.core().must_delay_exit(&reason) {
+        if self.cell.core().begin_exit(&reason) == ExitTiming::Now {
             return report(&self.node, &*self.cell, reason, spawner);
         }
 

@@ -39,8 +39,8 @@ impl Scope {
         if matches!(self, Self::Owner | Self::Children) {
             workers.retain(|cell| {
                 let core = cell.core();
-                let is_killed =
-                    core.supervision.may_be_in_unit && core.shutdown() == Some(Shutdown::Brutal);
+                let is_killed = core.supervision.may_be_in_unit
+                    && core.shutdown_time() == Some(Shutdown::Brutal);
                 !is_killed && !cell.activity().is_none_or(Activity::is_built_in)
             });
         }

@@ -117,7 +117,7 @@ impl Node {
     /// The longest `shutdown` time among the members, as far as the node's shutdown allows it.
     fn time_of_unit(&self, supervisor: &Core) -> Duration {
         let members = self.workers_below(supervisor);
-        let times = members.iter().map(|cell| match cell.core().shutdown() {
+        let times = members.iter().map(|cell| match cell.core().shutdown_time() {
             Some(Shutdown::After(time)) => time,
             Some(Shutdown::Infinity) => Duration::MAX,
             Some(Shutdown::Brutal) | None => Duration::ZERO,

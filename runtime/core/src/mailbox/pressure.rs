@@ -74,7 +74,7 @@ impl State {
     /// Takes all waiting senders, so that they can learn that no more messages are accepted.
     #[inline]
     pub(super) fn take_waiting(&mut self) -> Option<Wakeups> {
-        let Pressure { waiting, guards, .. } = self.pressure.if_set()?;
+        let Pressure { waiting, guards, .. } = self.pressure.if_allocated()?;
         let mut wakeups = waiting.take_all();
         if let Some(guards) = guards {
             wakeups.append(guards.waiting.take_all());

@@ -278,7 +278,7 @@ impl Node {
 
 /// How long an actor may take to stop when its node stops it.
 fn time_to_stop(core: &Core) -> Duration {
-    if let Some(supervision::Shutdown::After(time)) = core.shutdown()
+    if let Some(supervision::Shutdown::After(time)) = core.shutdown_time()
         && core.parent().is_some_and(|parent| !parent.is_local())
     {
         return time.max(SHUTDOWN_GRACE);

@@ -85,8 +85,8 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         self.binding.as_ref().filter(|_| !self.is_driven)
     }
 
-    /// Whether every accepted cast is known to be in a mailbox. `is_confirmed` says whether a flush has covered a receipt.
-    pub(crate) fn is_settled(&mut self, is_confirmed: impl FnOnce(&R) -> bool) -> bool {
+    /// Drops the receipt if `is_confirmed` accepts it, and returns whether every accepted cast is now known to be in a mailbox.
+    pub(crate) fn try_settle(&mut self, is_confirmed: impl FnOnce(&R) -> bool) -> bool {
         if !self.is_driven {
             self.in_flight.take_if(|receipt| is_confirmed(receipt));
         }
@@ -96,8 +96,14 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
     /// Binds to an instance that a sender has located, unless that could reorder casts.
     pub(crate) fn bind_if_settled(&mut self, binding: T) {
         if !self.is_driven && self.in_flight.is_none() {
-            self.binding = Some(binding);
+            self.bind(binding);
         }
+    }
+
+    /// Binds a route that is known to be settled.
+    pub(crate) fn bind(&mut self, binding: T) {
+        debug_assert!(!self.is_driven && self.in_flight.is_none(), "casts could be reordered");
+        self.binding = Some(binding);
     }
 
     /// Forgets the instance.

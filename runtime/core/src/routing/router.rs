@@ -4,12 +4,12 @@
 //! router binds to the current instance, and sends casts straight to it. While there is none, it queues them, and a
 //! background task, the [driver](super::driver), finds the next instance and sends them in order.
 //!
-//! | State of the route | Meaning | A new cast |
-//! |---|---|---|
-//! | Bound | It has a [`Binding`]: the current instance, and where that was found. | is sent, once `init` has ended |
-//! | Unbound | No instance is known. | binds the route if it can, or is queued |
-//! | Queueing | The driver is at work on earlier messages. | is queued behind them |
+//! Two rules keep each sender's casts in order:
+//! - While the driver is at work, a new cast joins the queue, even if an instance is known.
+//! - The router binds to a new instance only when it is *settled*: all earlier casts are known to be in a mailbox. Another node
+//!   sends back the casts that reach an exited instance, and a later cast must not overtake those.
 
+mod call_state;
 mod cast_state;
 mod cast_wait;
 mod instance;
@@ -17,11 +17,11 @@ mod lookup;
 mod queue;
 mod send;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use self::call_state::CallState;
 pub(super) use self::cast_state::CastState;
 pub(super) use self::instance::{Binding, Instance};
 pub(super) use self::queue::Queued;
@@ -30,7 +30,6 @@ use super::caller::Caller;
 use super::fixed::Fixed;
 use super::pool::Pool;
 use super::returns::Receipt;
-use super::sent_calls::RetryableCalls;
 use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
 use crate::message::erased::AnyMessage;
@@ -50,16 +49,21 @@ pub(crate) struct Router {
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     cast_state: OnceLock<CastState>,
-
-    /// Each sender's last message, if that is an unanswered call. Only those calls can be retried without reordering.
-    pub(super) retryable_calls: OnceLock<Arc<RetryableCalls>>,
-    /// Whether a call has tried [`Router::relay`], which skips the round trip that asks for the pid. Only the first may.
-    has_relayed: AtomicBool,
+    /// What only calls need. A call waits in the same queue as casts.
+    pub(super) call_state: CallState,
 }
 
-/// The state machine that keeps messages in order. It holds the current instance ([`Binding`]), the [`Receipt`] for the last
-/// cast to another node, the [`Queued`] casts, and each [`Caller`] that waits behind them.
-pub(super) type ActiveRoute = Route<Arc<Binding>, Receipt, Queued, Caller>;
+/// The state machine that applies the two rules.
+pub(super) type ActiveRoute = Route<
+    // The current instance, and where it was found.
+    Arc<Binding>,
+    // Tells whether the last cast to another node has reached its mailbox.
+    Receipt,
+    // A cast in the queue.
+    Queued,
+    // A call in the queue.
+    Caller,
+>;
 
 /// How many instances an address has.
 pub(super) enum Mode {
@@ -89,8 +93,7 @@ impl Router {
             mode,
             route: Mutex::default(),
             cast_state: OnceLock::new(),
-            retryable_calls: OnceLock::new(),
-            has_relayed: AtomicBool::new(false),
+            call_state: CallState::default(),
         }
     }
 
@@ -120,7 +123,7 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // A retried call would arrive after this cast.
+        // This sender may have an unanswered call. A retry of that call would now arrive after this cast, out of order.
         self.forbid_retry_of_previous_call();
 
         let route = self.lock_and_rebind();
@@ -155,10 +158,10 @@ impl Router {
         }
 
         if route.binding().is_none()
-            && earlier_casts_are_delivered(&mut route)
+            && route.try_settle(Receipt::is_confirmed)
             && let Some(location) = locator.locate_now(&self.key)
         {
-            route.bind_if_settled(self.new_binding(location));
+            route.bind(self.new_binding(location));
         }
         route
     }
@@ -203,15 +206,6 @@ impl Router {
     pub(super) fn pool(&self) -> Option<&Pool> {
         if let Mode::Pool(pool) = &self.mode { Some(pool) } else { None }
     }
-}
-
-/// Whether every accepted cast is known to be in a mailbox.
-///
-/// Only then may the route change instances. Another node sends back the casts that reach a closed mailbox, and a message to a
-/// new instance could overtake those.
-#[inline]
-fn earlier_casts_are_delivered(route: &mut ActiveRoute) -> bool {
-    route.is_settled(Receipt::is_confirmed)
 }
 
 impl Drop for Router {

@@ -26,7 +26,7 @@ pub(super) struct SentCall {
 impl Router {
     /// Records a call as the latest message of the current sender.
     pub(super) fn note_sent_call(&self) -> SentCall {
-        let latest = Arc::clone(self.retryable_calls.get_or_init(Arc::default));
+        let latest = Arc::clone(self.call_state.retryable.get_or_init(Arc::default));
         let lane = LaneKey::of_sender();
         let number = self.context.node.next_ref();
 
@@ -38,7 +38,7 @@ impl Router {
     /// for that message.
     #[inline]
     pub(super) fn forbid_retry_of_previous_call(&self) {
-        if let Some(latest) = self.retryable_calls.get() {
+        if let Some(latest) = self.call_state.retryable.get() {
             latest.forget_sender();
         }
     }

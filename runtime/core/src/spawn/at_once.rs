@@ -27,7 +27,7 @@ impl<A: Actor> Spawn<A> {
     /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
     pub fn start(self) -> Pid<A> {
         let Self { node, on, args, parent, mut options, .. } = self;
-        let refusal = if let Some(options) = options.if_set()
+        let refusal = if let Some(options) = options.if_allocated()
             && let Err(error) = options.settle_parent(&node, parent)
         {
             options.parent = None;
@@ -47,7 +47,7 @@ impl<A: Actor> Spawn<A> {
         let cell = node.add_endpoint(|pid| ActorCell::<A>::new(&node, pid, &options));
         let pid = Pid::local(Arc::clone(&cell));
         bind(&node, cell.core(), &options);
-        if let Some(options) = options.if_set() {
+        if let Some(options) = options.if_allocated() {
             options.monitor = None;
         }
 

@@ -69,7 +69,7 @@ impl<A: Actor> Spawn<A> {
 
     fn begin(self) -> SpawnProgress<A> {
         let Self { node, on, args, encode, parent, mut options } = self;
-        if let Some(options) = options.if_set()
+        if let Some(options) = options.if_allocated()
             && let Err(error) = options.settle_parent(&node, parent)
         {
             return SpawnProgress::InProgress { state: SpawnState::done(Err(error)), cell: None };

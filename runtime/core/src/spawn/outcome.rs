@@ -248,7 +248,7 @@ fn deliver_child(
     child: AnyPid,
     parent: Option<Arc<dyn AnyCell>>,
 ) -> Option<PendingChild> {
-    let Some(request) = options.if_set().and_then(|options| options.request.take()) else {
+    let Some(request) = options.if_allocated().and_then(|options| options.request.take()) else {
         return Some(PendingChild { pid: Some(child), options });
     };
 

@@ -20,7 +20,9 @@ use tokio::time::Instant;
 use super::{PendingReply, Supervisor};
 use crate::actor::context::Cx;
 use crate::ordered::OrdMap;
-use crate::proto::supervision::{Answer, ExitCause, Input, Output, Request, RequestId, State};
+use crate::proto::supervision::{
+    Answer, ChildKey, ExitCause, Input, Output, Request, RequestId, State,
+};
 use crate::reason::ExitReason;
 pub(super) use deadlines::Elapsed;
 
@@ -88,31 +90,46 @@ impl Supervisor {
 
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
-        // A child may be a supervisor too. While it restarts, this one keeps the names of its children reserved.
         let child = self.driver.state.child_of(&input);
+
+        // If a child supervisor has exited, the grandchildren's names must stay reserved until it has restarted.
+        // This needs the child's pid, which the step may erase.
         self.inherit_addresses(child, &input);
 
         let outputs = self.driver.step(input);
+        self.follow_status(child, cx);
+        self.perform_all(outputs, cx);
+
+        // The input may have begun or ended a restart delay.
+        self.tell_drains_of_next_restart();
+        self.set_alarm(cx);
+    }
+
+    /// Updates singletons, placement and addresses after a step. `child` is the child that the input was about, if any.
+    fn follow_status(&mut self, child: Option<ChildKey>, cx: &Cx<Self>) {
         if self.driver.state.is_shutting_down() {
-            // `branch` is what the actors above and below this supervisor see of it.
+            // `branch` holds the flags that the other supervisors in the tree can read.
             self.branch.note_stopping();
         }
 
-        let finished = self.driver.state.take_finished();
+        // A singleton that has finished its work must not be started by another node.
+        let finished = self.driver.state.take_finished_singletons();
         self.update_singletons(child, &finished);
+
         if let Some(key) = child {
             self.placements.update(key, &self.driver.state, &mut self.records);
             self.update_addresses(key, cx.node());
         }
+    }
 
-        self.prepare_for_reports();
+    fn perform_all(&mut self, outputs: Vec<Output>, cx: &Cx<Self>) {
+        // A successful start wakes the supervisor only if something waits for it. A start can succeed at once on another
+        // thread, so this is decided before any begins.
+        self.choose_whether_starts_wake();
+
         for output in outputs {
             self.perform(output, cx);
         }
-
-        // The input may have begun or ended a restart delay.
-        self.share_backoff_end();
-        self.set_alarm(cx);
     }
 
     fn perform(&mut self, output: Output, cx: &Cx<Self>) {
@@ -137,6 +154,8 @@ impl Supervisor {
         if cause == ExitCause::Intensity {
             // The supervisor has exceeded its restart limit.
             self.branch.note_given_up();
+
+            // It exits with `Shutdown`. If it is a singleton, that would count as finished work, and no other node would take over.
             singletons::tell_parent_work_is_unfinished(cx);
             self.log_giving_up();
         }

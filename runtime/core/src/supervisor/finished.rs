@@ -37,7 +37,7 @@ fn has_supervisor(actor: &Core) -> bool {
     if actor.is_supervised() {
         return true;
     }
-    actor.parent().is_some_and(|parent| !parent.is_local()) && actor.shutdown().is_some()
+    actor.parent().is_some_and(|parent| !parent.is_local()) && actor.shutdown_time().is_some()
 }
 
 /// Whether neither an actor, its supervisor nor its node is stopping. Otherwise, its `Shutdown` may mean that it has abandoned

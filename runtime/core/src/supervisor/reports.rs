@@ -56,7 +56,7 @@ impl Supervisor {
 
     /// Prepares the queue for the reports of the commands that are about to be performed. If nothing depends on a start, its
     /// report is deferred, which saves a wake-up for each restart.
-    pub(super) fn prepare_for_reports(&self) {
+    pub(super) fn choose_whether_starts_wake(&self) {
         self.reports.set_start_deferrable(self.is_start_deferrable());
     }
 

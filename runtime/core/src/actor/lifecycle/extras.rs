@@ -46,7 +46,7 @@ impl Core {
     }
 
     pub(crate) fn take_stopping_tasks(&self) -> Option<TasksStopped> {
-        self.lifecycle.lock().extras.if_set()?.stopping_tasks.take()
+        self.lifecycle.lock().extras.if_allocated()?.stopping_tasks.take()
     }
 
     /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.

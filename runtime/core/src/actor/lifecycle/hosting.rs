@@ -70,7 +70,7 @@ impl Core {
 
     /// Limits a stop to the child's `shutdown` time, unless it has a limit. A supervisor on another node cannot set one.
     pub(crate) fn limit_stop_by_default(&self) {
-        if let Some(Shutdown::After(time)) = self.shutdown()
+        if let Some(Shutdown::After(time)) = self.shutdown_time()
             && self.finish_by().is_none()
         {
             self.limit_stop(time);

@@ -157,7 +157,7 @@ impl Lifecycle {
 
     #[inline]
     pub(super) fn take_waiters(&mut self, at: NotifyAt) -> Vec<ExitWaiter> {
-        let Some(extras) = self.extras.if_set() else { return Vec::new() };
+        let Some(extras) = self.extras.if_allocated() else { return Vec::new() };
         extras.exit_waiters.extract_if(.., |waiter| waiter.at == at).collect()
     }
 }

@@ -165,7 +165,7 @@ impl World {
             (Sender::Ready, _) if self.next == MESSAGES => return false,
             (Sender::Ready, Some(to)) if self.next == CALL => self.sender = Sender::Admitted(to),
             (Sender::Ready, None) if self.next == CALL => {
-                if self.route.is_settled(|()| false) || self.broken == Broken::CallsWithoutWaiting {
+                if self.route.try_settle(|()| false) || self.broken == Broken::CallsWithoutWaiting {
                     self.sender = Sender::Locating;
                 } else {
                     self.route.wait((), |()| false);

@@ -58,7 +58,7 @@ impl Router {
     /// Prepares the first call for a relay through the key's host, which saves the round trip that asks for the pid. Later
     /// calls ask for the pid, so that the host is no bottleneck.
     pub(in crate::routing) fn relay(&self, message: &dyn AnyMessage) -> Option<HostRequest> {
-        let is_first_call = !self.has_relayed.swap(true, Ordering::Relaxed);
+        let is_first_call = !self.call_state.has_relayed.swap(true, Ordering::Relaxed);
         if !is_first_call || !self.is_settled() {
             return None;
         }
@@ -209,7 +209,7 @@ impl Router {
         if let Some(bound) = route.binding_unless_queueing() {
             return Access::Bound(Arc::clone(bound));
         }
-        if route.is_settled(Receipt::is_confirmed) {
+        if route.try_settle(Receipt::is_confirmed) {
             return Access::Locate;
         }
 

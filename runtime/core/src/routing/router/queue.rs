@@ -41,7 +41,7 @@ impl Router {
     /// Whether the router can be dropped without losing a cast.
     pub(in crate::routing) fn is_settled(&self) -> bool {
         self.pool().is_none_or(Pool::is_settled)
-            && self.route.lock().is_settled(Receipt::is_confirmed)
+            && self.route.lock().try_settle(Receipt::is_confirmed)
     }
 
     /// How many casts are queued.

@@ -117,7 +117,7 @@ fn default_stop_time(cell: &dyn ActorRecord, common: &Common) -> Duration {
         return time;
     }
 
-    match cell.core().shutdown() {
+    match cell.core().shutdown_time() {
         Some(Shutdown::After(time)) => time,
         Some(Shutdown::Infinity) => Duration::MAX,
         Some(Shutdown::Brutal) | None => SHUTDOWN_GRACE,

@@ -13,7 +13,7 @@ impl World<'_> {
             matches!(input, Input::Started { .. }) && self.state.deferrable_start().is_some();
         let deadline = self.state.deadline();
         self.state.handle(self.now, input, &mut outbox);
-        let finished = self.state.take_finished();
+        let finished = self.state.take_finished_singletons();
         if is_deferrable {
             let has_effect =
                 !outbox.is_empty() || !finished.is_empty() || self.state.deadline() != deadline;
