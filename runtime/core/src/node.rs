@@ -116,6 +116,8 @@ pub(crate) struct NodeInner {
     has_named_values: bool,
     progress: Progress,
     requests: Requests,
+    /// Each wait for actors to become quiet holds a clone.
+    quiet_waits: Arc<()>,
     /// Whether the routers of other nodes may be sending casts to this one.
     has_routed_actors: AtomicBool,
     is_shut_down: watch::Sender<bool>,
@@ -386,6 +388,11 @@ impl Node {
     /// Returns a pid that no actor has had or will have.
     pub(crate) fn unused_pid(&self) -> AnyPid {
         self.own_pid(self.0.serials.fetch_add(1, Ordering::Relaxed))
+    }
+
+    #[inline]
+    pub(crate) fn quiet_waits(&self) -> &Arc<()> {
+        &self.0.quiet_waits
     }
 
     pub(crate) fn cell(&self, serial: u64) -> Option<Arc<dyn AnyCell>> {

@@ -52,10 +52,20 @@ impl Node {
     /// Tells a drain that the running actor has sent or taken work that passes through no mailbox, so that more may follow.
     #[doc(hidden)]
     pub fn note_more_work(&self) {
-        if self.is_draining()
+        self.report_for_running_actor(Incoming::Work);
+    }
+
+    /// Tells a drain that the running actor passes work to a new one, which may answer and exit before a round lists it.
+    pub(crate) fn note_spawn(&self) {
+        self.report_for_running_actor(Incoming::Local);
+    }
+
+    fn report_for_running_actor(&self, incoming: Incoming<'_>) {
+        let may_be_watched = self.is_draining() || Arc::strong_count(self.quiet_waits()) > 1;
+        if may_be_watched
             && let Some(record) = current_actor().and_then(|actor| self.cell(actor)?.into_record())
         {
-            record.mailbox().report(Incoming::Work);
+            record.mailbox().report(incoming);
         }
     }
 
@@ -67,6 +77,7 @@ impl Node {
         list: &(dyn Fn() -> Option<Members> + Sync),
         end: Option<Instant>,
     ) {
+        let _waiting = Arc::clone(self.quiet_waits());
         let watch = Watch::new(scope);
         watch.add(&scope.workers_among(&list().unwrap_or_default()));
 

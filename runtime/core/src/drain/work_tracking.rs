@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
-use crate::actor::events::Info;
+use crate::actor::events::{Down, Info};
 use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::TimerFired;
 use crate::diagnostics::activity::Activity;
@@ -21,6 +21,7 @@ use crate::drain::{CheckDrained, DrainMarker};
 use crate::node::Node;
 use crate::node::shutdown::request_streams::NODE_TASK;
 use crate::ordered::OrdMap;
+use crate::proto::links::QueuedExit;
 use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::stop::{Finding, MarkerId, Marks, Origin, Outcome, TimerHold};
 use crate::remote::sender::current_actor;
@@ -208,6 +209,13 @@ impl Inlet {
             // A stream that is woken from outside may be periodic, so a stop waits only once it has a backlog.
             Incoming::Event(info) if info.is::<StreamMarker>() && watch.scope != Scope::Idle => {
                 state.origin_of_sender().filter(|origin| *origin == Origin::Inside)
+            }
+            // A member loses its mark with its mailbox, before it reports its exit.
+            Incoming::Event(info) if info.is::<Down>() || info.is::<QueuedExit>() => {
+                match state.origin_of_sender() {
+                    Some(Origin::Background) => Some(Origin::Inside),
+                    origin => origin,
+                }
             }
             Incoming::Local | Incoming::Event(_) => state.origin_of_sender(),
         };

@@ -164,6 +164,7 @@ impl<F: RemoteFunction> IntoFuture for MultiRun<F> {
 
 async fn run_local<F: RemoteFunction>(node: &Node, args: F::Args) -> Result<F::Output, RunError> {
     let (reply, answer) = RunReply::local();
+    node.note_spawn();
     running::start::<F>(node, args, reply);
     answer.await.unwrap_or(Err(RunError::ShuttingDown))
 }

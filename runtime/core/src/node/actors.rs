@@ -69,6 +69,7 @@ impl Node {
             return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
 
+        self.note_spawn();
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.start_in(cell, args, spawn_reply)
     }

@@ -150,6 +150,7 @@ impl NodeParts {
                 has_named_values: self.has_named_values,
                 progress: Progress::default(),
                 requests: Requests::default(),
+                quiet_waits: Arc::default(),
                 has_routed_actors: false.into(),
                 is_shut_down: watch::Sender::new(false),
                 needs: Needs::default(),

@@ -4,6 +4,7 @@ mod background;
 mod broadcasts;
 mod chains;
 mod remote;
+mod spawns;
 mod streams;
 
 use std::future::pending;
