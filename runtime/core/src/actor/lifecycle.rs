@@ -15,14 +15,10 @@
 //! Lingering
 //!    │  mark_exited              nothing is left to wait for
 //! Exited
-//!    │  mark_torn_down           its name is free, its mailbox is closed and its bonds are notified
-//! Exited and torn down
 //! ```
 //!
-//! An actor with nothing to wait for skips ahead to `mark_exited`, or to its fast path, `exit_if_plain`.
-//!
-//! Code outside of actors learns of an exit through a callback, a [*waiter*](waiters). The node's services, such as the registry,
-//! are called at `mark_exited`. The others are called at `mark_torn_down`, so that they find the actor's name free.
+//! An actor with nothing to wait for skips ahead to `mark_exited`, or to its fast path, `exit_if_plain`. The node then cleans up
+//! after the actor, and calls the [waiters], which are callbacks of code outside of actors.
 
 mod extras;
 mod hosting;
@@ -92,7 +88,7 @@ struct Lifecycle {
 
     // While it exits.
     exit_state: ExitState,
-    /// Whether the exited actor has released everything that it held.
+    /// Whether the cleanup after the exit is done, so that a new waiter is called at once.
     is_torn_down: bool,
 }
 
@@ -258,7 +254,6 @@ impl Core {
         let mut lifecycle = self.lifecycle.lock();
         let has_tasks = lifecycle.extras.stopping_tasks.is_some();
         if !has_tasks && !lifecycle.has_children() {
-            // Nothing would wait for a child that started from here on.
             lifecycle.refuse_new_children();
             return ExitTiming::Now;
         }
@@ -271,10 +266,11 @@ impl Core {
     }
 
     /// Continues a delayed exit once the tasks have ended. If the actor has children, it moves to `Lingering`, and the caller
-    /// gets the exit reason and the children to stop. Otherwise there is nothing to wait for.
+    /// gets the exit reason and the children to stop. Returns `None` if it has no children, or is not in the state `Decided`.
     pub(crate) fn begin_lingering(&self) -> Option<(ExitReason, Children)> {
         let mut lifecycle = self.lifecycle.lock();
         let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
+        // From here on the reason may go to other nodes, so its text is truncated to fit in a frame.
         let reason = reason.to_reason().bounded();
 
         lifecycle.refuse_new_children();
@@ -286,29 +282,6 @@ impl Core {
         lifecycle.exit_state =
             ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
         Some((reason, children))
-    }
-
-    /// Fails the calls that a lingering actor has left unanswered. Returns `false` if the actor is not lingering, or has
-    /// done so before.
-    pub(crate) fn release_callers(&self) -> bool {
-        let mut lifecycle = self.lifecycle.lock();
-        let ExitState::Lingering { reason, has_released_callers } = &mut lifecycle.exit_state
-        else {
-            return false;
-        };
-        if *has_released_callers {
-            return false;
-        }
-
-        *has_released_callers = true;
-        let reason = reason.to_reason();
-        let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
-        drop(lifecycle);
-
-        for waiter in waiters {
-            (waiter.notify)(&reason);
-        }
-        true
     }
 
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
@@ -325,6 +298,7 @@ impl Core {
         let reason = reason.bounded();
         lifecycle.exit_state = ExitState::Exited(reason.clone().into());
 
+        // The node's services, such as the registry, are the first waiters to learn of the exit.
         let services = lifecycle.take_waiters(NotifyAt::Exited);
         let notifications = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
         Some(ExitCleanup { reason, notifications, is_listed: lifecycle.is_listed, services })
@@ -334,7 +308,6 @@ impl Core {
     ///
     /// Marks the actor as exited with `Normal`, if it has no parent, bond, name, task or waiter, and was not killed.
     /// Returns whether it did so. All of those are added under the same lock, so none can be missed.
-    /// [`Core::mark_torn_down`] follows, as after any exit.
     pub(crate) fn exit_if_plain(&self) -> bool {
         let mut lifecycle = self.lifecycle.lock();
         let is_plain = matches!(lifecycle.exit_state, ExitState::Running)
@@ -347,33 +320,16 @@ impl Core {
         }
         is_plain
     }
-
-    /// Records that the actor has released everything that it held, and wakes those who await its exit.
-    pub(crate) fn mark_torn_down(&self, reason: &ExitReason) {
-        let waiters = {
-            let mut lifecycle = self.lifecycle.lock();
-            lifecycle.is_torn_down = true;
-            let Some(extras) = lifecycle.extras.if_allocated() else { return };
-            std::mem::take(&mut extras.exit_waiters)
-        };
-
-        for waiter in waiters {
-            // A waiter for a stop request is dropped, because that request can no longer come.
-            if waiter.at != NotifyAt::StopRequested {
-                (waiter.notify)(reason);
-            }
-        }
-    }
 }
 
 /// How far the exit has come.
 impl Core {
-    /// Whether the actor's code has ended, or will end at its next await point.
+    /// Whether the state is `Decided` or later: the actor's code has ended, or will end at its next await point.
     pub(crate) fn is_doomed(&self) -> bool {
         !matches!(self.lifecycle.lock().exit_state, ExitState::Running)
     }
 
-    /// Whether the actor's code and its tasks have ended.
+    /// Whether the state is `Lingering` or later: the actor's code and its tasks have ended.
     pub(crate) fn has_stopped(&self) -> bool {
         matches!(
             self.lifecycle.lock().exit_state,
@@ -404,6 +360,7 @@ impl Lifecycle {
         self.bonds.as_ref().is_some_and(|bonds| !bonds.family.children.is_empty())
     }
 
+    /// An actor without bonds needs no flag: a child links to its parent, so the exit reaches a late one through that link.
     fn refuse_new_children(&mut self) {
         if let Some(bonds) = self.bonds.as_mut() {
             bonds.family.is_closed = true;

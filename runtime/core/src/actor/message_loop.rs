@@ -56,7 +56,7 @@ pub(super) fn serve<'a, A: Actor>(
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                         Continuation::run(info, actor, state.cx())?;
                     }
-                    // The handler needs baggage: a tracing span, or the token by which a drain follows the work.
+                    // The event carries context from its sender, such as a tracing span, in which its handler must run.
                     Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
                         let cell = state.cell();
                         traced::info(actor, info, state.cx(), cell).await?;
@@ -90,7 +90,8 @@ pub(super) fn serve<'a, A: Actor>(
             return Err(reason);
         }
 
-        // A stop lets begun handlers finish, and a `cx.then` is the rest of its handler. Unhandled messages do not wait for it.
+        // A stop lets begun handlers finish, and a `cx.then` is the rest of its handler. That may take a while, so the
+        // messages that the actor will not handle move on first.
         state.leave_messages_to_next_instance();
         Err(finish_continuations(actor, state.cx(), reason).await)
     }

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, AnyCell};
-use crate::actor::lifecycle::ExitTiming;
 use crate::actor::lifecycle::{ExitTiming, StartWait};
 use crate::diagnostics::deadlocks;
 use crate::error::SpawnError;

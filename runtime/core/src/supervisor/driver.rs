@@ -92,26 +92,32 @@ impl Supervisor {
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let child = self.driver.state.child_of(&input);
 
-        // If a child supervisor has exited, the grandchildren's names must stay reserved until it has restarted.
-        // This needs the child's pid, which the step may erase.
-        self.inherit_addresses(child, &input);
+        // A child that is a supervisor leaves its children's names here when it exits. They are filed under its pid, so they
+        // must be collected before the step forgets that pid.
+        self.collect_names_of_grandchildren(child, &input);
 
         let outputs = self.driver.step(input);
+        if self.driver.state.is_shutting_down() {
+            // `branch` holds the flags that the other supervisors in the tree can read.
+            self.branch.note_stopping();
+        }
         self.follow_status(child, cx);
-        self.perform_all(outputs, cx);
 
-        // The input may have begun or ended a restart delay.
-        self.tell_drains_of_next_restart();
+        // Unless a caller, a sibling or a name waits for a child's start, its success need not wake the supervisor.
+        let is_deferrable = self.is_start_deferrable();
+        self.reports.set_start_deferrable(is_deferrable);
+        for output in outputs {
+            self.perform(output, cx);
+        }
+
+        // The input may have begun or ended a restart delay. If an actor owns these children, its stop waits for a restart
+        // that is due soon, so it needs that time too.
+        self.publish_next_restart();
         self.set_alarm(cx);
     }
 
     /// Updates singletons, placement and addresses after a step. `child` is the child that the input was about, if any.
     fn follow_status(&mut self, child: Option<ChildKey>, cx: &Cx<Self>) {
-        if self.driver.state.is_shutting_down() {
-            // `branch` holds the flags that the other supervisors in the tree can read.
-            self.branch.note_stopping();
-        }
-
         // A singleton that has finished its work must not be started by another node.
         let finished = self.driver.state.take_finished_singletons();
         self.update_singletons(child, &finished);
@@ -119,16 +125,6 @@ impl Supervisor {
         if let Some(key) = child {
             self.placements.update(key, &self.driver.state, &mut self.records);
             self.update_addresses(key, cx.node());
-        }
-    }
-
-    fn perform_all(&mut self, outputs: Vec<Output>, cx: &Cx<Self>) {
-        // A successful start wakes the supervisor only if something waits for it. A start can succeed at once on another
-        // thread, so this is decided before any begins.
-        self.choose_whether_starts_wake();
-
-        for output in outputs {
-            self.perform(output, cx);
         }
     }
 
@@ -155,7 +151,8 @@ impl Supervisor {
             // The supervisor has exceeded its restart limit.
             self.branch.note_given_up();
 
-            // It exits with `Shutdown`. If it is a singleton, that would count as finished work, and no other node would take over.
+            // This supervisor may itself be a singleton child. Its parent would take the exit reason `Shutdown` for finished
+            // work, and no other node would take over.
             singletons::tell_parent_work_is_unfinished(cx);
             self.log_giving_up();
         }

@@ -54,13 +54,8 @@ impl Supervisor {
         }
     }
 
-    /// Prepares the queue for the reports of the commands that are about to be performed. If nothing depends on a start, its
-    /// report is deferred, which saves a wake-up for each restart.
-    pub(super) fn choose_whether_starts_wake(&self) {
-        self.reports.set_start_deferrable(self.is_start_deferrable());
-    }
-
-    fn is_start_deferrable(&self) -> bool {
+    /// Whether nothing depends on the next start. Its report is then deferred, which saves a wake-up for each restart.
+    pub(super) fn is_start_deferrable(&self) -> bool {
         let Some(key) = self.driver.state.deferrable_start() else { return false };
         !self.start_affects_singletons(key) && !self.start_releases_addresses(key)
     }
@@ -116,7 +111,7 @@ impl Reports {
     ///
     /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
     /// supervisor finds the event of a start, or the start finds the new value.
-    fn set_start_deferrable(&self, is_deferrable: bool) {
+    pub(super) fn set_start_deferrable(&self, is_deferrable: bool) {
         self.shared.is_start_deferrable.store(is_deferrable, Ordering::Relaxed);
     }
 

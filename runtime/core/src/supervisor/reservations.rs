@@ -59,7 +59,11 @@ impl ChildRecord {
 impl Supervisor {
     /// Keeps the addresses below an exited child reserved until that child has restarted. Call this before the state machine
     /// handles `input`.
-    pub(super) fn inherit_addresses(&mut self, child: Option<ChildKey>, input: &Input) {
+    pub(super) fn collect_names_of_grandchildren(
+        &mut self,
+        child: Option<ChildKey>,
+        input: &Input,
+    ) {
         self.inherit_reservations(input);
         self.note_planned_stop(child, input);
     }

@@ -142,6 +142,46 @@ impl Core {
         });
         receiver
     }
+
+    /// Fails the calls that a lingering actor has left unanswered. Returns `false` if the actor is not lingering, or has
+    /// done so before.
+    pub(crate) fn release_callers(&self) -> bool {
+        let mut lifecycle = self.lifecycle.lock();
+        let ExitState::Lingering { reason, has_released_callers } = &mut lifecycle.exit_state
+        else {
+            return false;
+        };
+        if *has_released_callers {
+            return false;
+        }
+
+        *has_released_callers = true;
+        let reason = reason.to_reason();
+        let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
+        drop(lifecycle);
+
+        for waiter in waiters {
+            (waiter.notify)(&reason);
+        }
+        true
+    }
+
+    /// Records that the actor has released everything that it held, and wakes those who await its exit.
+    pub(crate) fn mark_torn_down(&self, reason: &ExitReason) {
+        let waiters = {
+            let mut lifecycle = self.lifecycle.lock();
+            lifecycle.is_torn_down = true;
+            let Some(extras) = lifecycle.extras.if_allocated() else { return };
+            std::mem::take(&mut extras.exit_waiters)
+        };
+
+        for waiter in waiters {
+            // A waiter for a stop request is dropped, because that request can no longer come.
+            if waiter.at != NotifyAt::StopRequested {
+                (waiter.notify)(reason);
+            }
+        }
+    }
 }
 
 impl Lifecycle {

@@ -92,9 +92,9 @@ impl State {
         self.children.set_status(key, ChildStatus::Stopped);
     }
 
-    /// Like `mark_stopped`, for a singleton that has finished.
-    pub(super) fn mark_finished(&mut self, key: ChildKey, outbox: &mut Outbox) {
-        self.mark_stopped(key, outbox);
+    /// Records that a stopped singleton has finished. A temporary child has been removed by then.
+    pub(super) fn note_finished_singleton(&mut self, key: ChildKey) {
+        self.finished.push(key);
         if let Some(kept) = self.children.get_mut(key) {
             kept.is_finished = true;
         }

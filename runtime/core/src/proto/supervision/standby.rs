@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::children::{Child, ChildKey, ChildStatus};
-use super::restart::ExitOutcome;
 use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
@@ -93,7 +92,7 @@ impl State {
         let Some(child) = self.children.get_mut(key) else { return };
         if matches!(child.status, ChildStatus::RestartPending | ChildStatus::Waiting { .. }) {
             child.standby_attempts = None;
-            self.retire(key, ExitOutcome::Finished, outbox);
+            self.finish_child(key, outbox);
         }
     }
 }

@@ -32,7 +32,7 @@ impl Supervisor {
 
     /// Records for the supervisor's unit when the current backoff ends, unless a child is starting.
     /// A drain uses this to tell whether the restart comes soon enough to wait for.
-    pub(super) fn tell_drains_of_next_restart(&self) {
+    pub(super) fn publish_next_restart(&self) {
         if !self.may_be_in_unit {
             return;
         }
