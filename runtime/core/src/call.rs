@@ -59,7 +59,8 @@ pub struct Call<A: Actor, R> {
     pid: Pid<A>,
     /// Receives the answer of a local callee. `None` if the callee is remote.
     answer: Option<oneshot::Receiver<Answer<R>>>,
-    /// Shares the deadline with the call's `Reply`. `None` unless a local handler may take that `Reply` as an argument.
+    /// Lets a local handler ask its [`Reply`] how long the caller will wait. The deadline is written here when the call is sent.
+    /// `None` if the callee is remote, or if its handler just returns the answer and so never sees the `Reply`.
     caller: Option<Arc<LocalCaller>>,
     /// Decodes the answer of a remote callee.
     decode: DecodeReply<R>,
@@ -97,17 +98,18 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         self
     }
 
-    /// Returns the timeout of the call.
+    /// Returns the effective timeout: the one that was set or else the default, and at most [`CALL_TIMEOUT_MAX`].
     #[doc(hidden)]
     #[must_use]
     pub fn time_limit(&self) -> Duration {
         self.timeout.unwrap_or(CALL_TIMEOUT_DEFAULT).min(CALL_TIMEOUT_MAX)
     }
 
-    /// Marks a call that is sent to another instance if it fails with `NoProc`, so that this failure is not counted.
+    /// Declares that the caller will retry on another instance of the actor if this call fails with `NoProc`. The node's
+    /// diagnostics then do not record that `NoProc` as a failed call.
     ///
-    /// A retry is safe only if the handler has not run. An error that the handler passes on, such as the `NoProc` of a call
-    /// of its own, is therefore never reported as an error that allows a retry.
+    /// Such a retry is safe only if the handler has not run. But a handler that did run may get `NoProc` from a call of its own,
+    /// and fail with that error. This caller then receives `Down` instead, so that it does not retry.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
         self.role = CallRole::RetriedAfterNoProc;
@@ -140,13 +142,16 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
         }
 
-        match (pid.into_locality(), answer) {
-            (Locality::Local(cell), Some(answer)) => {
+        match pid.into_locality() {
+            Locality::Local(cell) => {
+                let Some(answer) = answer else {
+                    unreachable!("`new` gives every local call a receiver")
+                };
                 let is_awaited = sent_by == SentBy::Await;
                 let tracking = Tracking::local(&cell, &message, role, is_awaited);
                 send_local(cell, message, answer, caller, deadline, tracking)
             }
-            (Locality::Remote(any), _) => {
+            Locality::Remote(any) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
                 let message = Typed::<A>::new(message);
                 let lane = LaneKey::of_sender();
@@ -155,7 +160,6 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
             }
-            (Locality::Local(_), None) => unreachable!("a local call has a receiver"),
         }
     }
 }
@@ -182,10 +186,12 @@ fn send_local<A: Actor, R>(
     tracking: Tracking,
 ) -> PendingCall<R> {
     if let Some(caller) = caller {
+        // The timeout of an awaited call starts only at its first poll, so the handler is told the earliest time it can expire.
         caller.set_deadline(deadline.earliest());
     }
 
     let state = match cell.push_call(message) {
+        // The message is in the mailbox, so only the answer remains to be awaited.
         Ok(None) => Pending::Local { answer, callee: cell },
         // The mailbox is full, and `pushing` waits for room.
         Ok(Some(pushing)) => {

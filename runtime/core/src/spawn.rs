@@ -181,6 +181,7 @@ impl<A: Actor> Spawn<A> {
     where
         A: Spawnable,
     {
+        // The default options suffice: `default_timeout` differs only for a `Supervisor`, which is not `Spawnable`.
         let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
         Self { node, on: Some(peer), args, encode, parent: None, options: LazyBox::default() }
     }

@@ -16,11 +16,11 @@ use starlings_runtime::{Cx, Overflow, Reply, Result};
 use tokio::time::sleep;
 
 use super::Durable;
+use super::in_memory::instance_of;
 use super::loading::resume_message;
 use super::row_store::{PAGE_LEN, table_name};
 use super::serving::{apply_call, digest};
 use super::stored::{EXPIRIES, REQUESTS, RequestRow, decode, request_key};
-use super::turn::instance_of;
 use super::wire::{Due, Message, Response, encode};
 use crate::proto::{HEARTBEAT, View};
 use crate::state::instance::{Instance, State};

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::BoxFuture;
+use starlings_runtime::{BoxFuture, Cx, Node};
 use tokio::time::timeout;
 
+use super::Durable;
 use super::backlog::Backlogs;
 use super::embedded::Marker;
 use super::expiry::StoreClock;
@@ -170,10 +171,18 @@ impl State {
     }
 }
 
+/// Returns the data that the actor shares with its writer.
+///
+/// The runtime does not know the type `Instance`. It stores the instance as the actor's *gate*, which holds replies back.
+pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
+    cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
+}
+
 impl Instance {
-    /// Returns the actor's state as of its latest commit, or its initial state if none is stored.
-    pub(super) fn committed_state(&self) -> Encoded {
-        self.state.lock().book().current().clone()
+    /// Decodes the actor's state as of its latest commit, or its initial state if none is stored.
+    pub(super) fn decode_committed_state<A: Durable>(&self, node: &Node) -> Result<A, String> {
+        let (bytes, encoding) = self.state.lock().book().current().clone();
+        node.read_kept(&bytes, encoding)
     }
 
     pub(super) fn row_storage(&self) -> Option<Arc<RowStorage>> {

@@ -8,10 +8,9 @@ use std::sync::Arc;
 use starlings_runtime::Cx;
 
 use super::Durable;
-use super::in_memory::Receipt;
+use super::in_memory::{Receipt, instance_of};
 use super::serving::apply;
 use super::stored::{MARKS, Origin, change_bytes, decode, delete, put};
-use super::turn::instance_of;
 use super::wire::{LineId, Message, Response};
 use crate::proto::keys::bytes_of;
 use crate::state::instance::Instance;

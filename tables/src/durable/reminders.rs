@@ -12,10 +12,9 @@ use bytes::Bytes;
 use starlings_runtime::Cx;
 
 use super::Durable;
-use super::in_memory::{Book, Receipt, Staged};
+use super::in_memory::{Book, Receipt, Staged, instance_of};
 use super::staging::add_change;
 use super::submit::StateChange;
-use super::turn::instance_of;
 use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;

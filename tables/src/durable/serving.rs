@@ -10,12 +10,12 @@ use starlings_runtime::{CallError, Cx, Reply};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::idempotency::{self, Call};
-use super::in_memory::Receipt;
+use super::in_memory::{Receipt, instance_of};
 use super::ledger::Answer;
 use super::sending::method_name;
 use super::staging::decline_if;
 use super::stored::{MESSAGES, Origin};
-use super::turn::{end_turn, instance_of};
+use super::turn::end_turn;
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
 

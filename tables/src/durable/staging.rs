@@ -6,8 +6,7 @@ use starlings_runtime::Cx;
 use starlings_runtime::service::{holds_effects, refuse_commit};
 
 use super::Durable;
-use super::in_memory::Staged;
-use super::turn::instance_of;
+use super::in_memory::{Staged, instance_of};
 use crate::error::TableError;
 use crate::state::commit::Change;
 use crate::state::instance::Instance;

@@ -6,7 +6,11 @@
 //! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves. The first in such
 //! a queue has *priority*: a transaction outside the queue waits for it before writing the row.
 //!
-//! A snapshot is a [`Source`]. Its `view` has all rows of this node's replica or, without one, the rows fetched so far.
+//! A snapshot is a [`Source`], whose `view` has all rows of this node's replica. A *guest* is a node without a replica. Its
+//! snapshot has only the rows fetched so far, so if the closure misses a row, the guest fetches it and calls the closure again.
+//!
+//! Each round of the loop has two halves. `call_closure` never waits: it calls the closure, begins the commit if it can, and
+//! returns an [`Action`]. `perform` then awaits that action, and returns an [`Outcome`].
 
 mod commit;
 mod fetching;
@@ -102,9 +106,10 @@ impl Tables {
             state.contention.wait_in_queue(row).await?;
         }
 
-        let mut snapshot = self.source(state.guest_reads.rows()).await?;
+        let mut snapshot = state.take_snapshot().await?;
         loop {
-            // The value stays here, so that `RetryState` is not generic, and is compiled only once.
+            // The closure's value stays here, so that `RetryState` is not generic, and is compiled only once. The closure's
+            // error travels in `Action::Validate` instead, and `perform` fails with it if the reads were current.
             let mut value = None;
             let action = state.call_closure(snapshot, &mut |tx| {
                 value = Some(body(tx)?);
@@ -154,7 +159,7 @@ struct RetryState<'a> {
     attempts_left: u32,
     /// The transaction's retry deadline, and its place in the queue of a row.
     contention: Contention<'a>,
-    /// The rows fetched from the leader so far, if this node is a guest: one without a replica of the tables.
+    /// The rows fetched from the leader so far, if this node is a guest.
     guest_reads: GuestReads,
     /// Whether new snapshots are known to include every write that was acknowledged before the transaction began.
     has_caught_up: bool,
@@ -162,13 +167,14 @@ struct RetryState<'a> {
 
 /// What the transaction has to do after a call of its closure.
 enum Action {
-    /// Wait for the commit of the closure's writes.
+    /// Wait for the commit that `call_closure` has begun.
     FinishCommit { commit: Commit, reads: SnapshotReads },
     /// There is nothing to commit, so check that the closure's result rests on current rows.
     Validate { result: Result<(), TableError>, reads: SnapshotReads },
-    /// Wait behind the transactions that are queued for this row.
+    /// The closure has both read and written a row for which other transactions are queued, so wait behind them.
     JoinQueue(Contested),
-    /// Wait for a transaction that has priority, and that would conflict with the closure's writes.
+    /// The closure has written a row without reading it, so it cannot conflict there and need not queue. But the write would
+    /// make the first transaction in that row's queue conflict, so wait for that transaction alone.
     YieldTo(Priority),
     /// Fetch the rows that the closure tried to read, but that a guest's snapshot lacks so far.
     Fetch { snapshot: Source, missed: Wanted },
@@ -197,6 +203,11 @@ impl<'a> RetryState<'a> {
         }
     }
 
+    /// Takes a new snapshot. On a guest, this fetches the rows that the closure is known to read.
+    fn take_snapshot(&self) -> impl Future<Output = Result<Source, TableError>> {
+        self.tables.source(self.guest_reads.rows())
+    }
+
     /// Calls the closure once, and begins to commit its writes if nothing stands in the way.
     ///
     /// Consumes the snapshot, which would otherwise keep old rows in memory while the transaction waits for others.
@@ -216,8 +227,10 @@ impl<'a> RetryState<'a> {
 
         match result {
             Ok(()) if tx.has_writes() => self.try_begin_commit(tx),
+            // Exceeding a size limit is final: it is not treated as a conclusion from the rows read, so they are not validated.
             Err(error @ TableError::TooLarge { .. }) => Err(error),
-            // Other errors are validated too: the closure may have aborted only because it read a stale row.
+            // A read-only result is validated, and so is any other error: the closure may have aborted only because
+            // it read a stale row.
             result => Ok(Action::Validate { result, reads: SnapshotReads::of(tx) }),
         }
     }
@@ -304,7 +317,7 @@ impl<'a> RetryState<'a> {
         }
 
         self.guest_reads.begin_attempt();
-        self.tables.source(self.guest_reads.rows()).await
+        self.take_snapshot().await
     }
 
     /// Like `next_attempt`, but after repeated conflicts, first waits in the queue of the row that has changed.
@@ -323,6 +336,6 @@ impl<'a> RetryState<'a> {
         drop(reads);
         drop(snapshot);
         self.contention.wait_in_queue(row).await?;
-        self.tables.source(self.guest_reads.rows()).await
+        self.take_snapshot().await
     }
 }

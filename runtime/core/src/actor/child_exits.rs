@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
-use crate::actor::lifecycle::Core;
+use crate::actor::lifecycle::{Core, Linger};
 use crate::links::signal::Signal;
 use crate::node::Node;
 use crate::node::shutdown::SHUTDOWN_GRACE;
@@ -67,11 +67,12 @@ impl Node {
     /// Tells the children of an actor that has stopped, and waits for those that exit with it.
     pub(super) async fn linger(&self, cell: &dyn AnyCell) {
         let core = cell.core();
-        let Some((reason, children)) = core.begin_lingering() else { return };
+        let Linger::Begun { reason, children } = core.begin_lingering() else { return };
         cell.close_mailbox();
         let exiting = self.signal_children(core.pid(), children.local, &reason);
         // A child that can still run may be waiting for the answer to a call.
-        if !children.nodes.is_empty() || exiting.iter().any(|child| !child.core().is_doomed()) {
+        if !children.nodes.is_empty() || exiting.iter().any(|child| !child.core().is_exit_decided())
+        {
             self.release_callers(core);
         }
         let remote: Vec<_> = (children.nodes.iter().map(|node| self.peer(node)))
@@ -238,7 +239,7 @@ impl Node {
         let exited = self.timeout_from_now(time, child.when_exited());
         self.run(async move {
             let core = cell.core();
-            if exited.await.is_none() && !core.is_doomed() {
+            if exited.await.is_none() && !core.is_exit_decided() {
                 let (pid, kind) = (core.pid(), core.type_name());
                 tracing::warn!(target: LOG_TARGET, node = %pid.node(), %pid, kind, "killing a child that did not stop within its `shutdown` time after its supervisor was gone");
                 core.kill(ExitReason::Killed);

@@ -21,7 +21,7 @@ impl Core {
 
     /// Whether the actor is on its way to an exit, however long that takes.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.group_notice.0.load(Ordering::Acquire) & IS_CLOSING != 0 || self.is_doomed()
+        self.group_notice.0.load(Ordering::Acquire) & IS_CLOSING != 0 || self.is_exit_decided()
     }
 
     fn note(&self, this: u8, other: u8) {

@@ -5,22 +5,32 @@
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
 //!
-//! An exit only moves down this timeline, and keeps its first reason:
+//! The actors that an actor spawns with a link are its *children*, which [`family`] records. Its exit waits for its tasks, and
+//! for the children that exit with it. An exit only moves down this timeline, and keeps its first reason:
 //!
 //! ```text
-//! Running
-//!    │  kill, begin_exit         it is killed, or its code ends while it has tasks or children
-//! Decided
-//!    │  begin_lingering          its code and its tasks have ended, but children remain
-//! Lingering
-//!    │  mark_exited              nothing is left to wait for
-//! Exited
+//! Running ─────────────────────────────────────────────┐
+//!    │  kill, or begin_exit with tasks or children     │ no tasks or children
+//!    ▼                                                 │
+//! Decided ─────────────────────────────────────────────┤
+//!    │  begin_lingering with children                  │ no children
+//!    ▼                                                 │
+//! Lingering                                            │
+//!    │  mark_exited                                    │ mark_exited
+//!    ▼                                                 │
+//! Exited ◄─────────────────────────────────────────────┘
 //! ```
 //!
-//! An actor with nothing to wait for skips ahead to `mark_exited`, or to its fast path, `exit_if_plain`. The node then cleans up
-//! after the actor, and calls the [waiters], which are callbacks of code outside of actors.
+//! When the actor's own code has ended, `report_once` in `actor/start_and_exit.rs` takes these steps:
+//! 1. It calls `begin_exit`, and skips to step 4 if there is nothing to wait for.
+//! 2. It waits for the actor's tasks.
+//! 3. `Node::linger` calls `begin_lingering`, and waits for the children.
+//! 4. `Node::tear_down` calls `mark_exited`, cleans up, and calls the [waiters], which are callbacks of code outside of actors.
+//!
+//! For an actor that needs no cleanup, `exit_if_plain` replaces all four steps.
 
 mod extras;
+mod family;
 mod hosting;
 mod outgoing_signals;
 mod start;
@@ -41,7 +51,6 @@ use crate::drain::unit::Drained;
 use crate::lazy::{LazyBox, Outlined, SmallReason};
 use crate::pid::AnyPid;
 use crate::proto::links::{Bonds, Children, ExitNotifications};
-use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::scheduling::task_or_thread::KillSwitch;
@@ -64,31 +73,28 @@ pub(crate) struct Core {
     lifecycle: Mutex<Lifecycle>,
 }
 
-/// The state under an actor's lock, in the order in which it comes into use.
+/// The state under an actor's lock.
 ///
 /// To save memory and code, `Outlined` stands in for `Option`, and `SmallReason` for `ExitReason`.
 struct Lifecycle {
-    // While the actor starts.
-    /// Whether `init` has waited in one of the node's queues, which extends its timeout. See [`start`].
-    start_wait: StartWait,
     /// Aborts the actor's task or thread. A kill takes it.
     kill: Option<KillSwitch>,
-
-    // While it runs.
     /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
     bonds: Outlined<Box<Bonds>>,
-    /// Signals about links that wait to be sent. See [`outgoing_signals`].
-    outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node's tables.
     is_listed: bool,
-    /// What few actors need, such as waiters. It reads as the default value, and is allocated by the first write.
-    extras: LazyBox<Extras>,
-    /// The outcome of draining the actor together with its children, once that has ended. See [`hosting`].
-    drained: Option<Drained>,
-
-    // While it exits.
     exit_state: ExitState,
-    /// Whether the cleanup after the exit is done, so that a new waiter is called at once.
+
+    // The remaining fields belong to submodules, which share this lock.
+    /// For [`start`]: whether `init` has waited in one of the node's queues, which extends its timeout.
+    start_wait: StartWait,
+    /// For [`outgoing_signals`]: the signals about links that wait to be sent.
+    outgoing: Outlined<Box<Outgoing>>,
+    /// For [`extras`]: what few actors need, such as waiters. It reads as the default value until the first write allocates it.
+    extras: LazyBox<Extras>,
+    /// For [`hosting`]: the outcome of draining the actor together with its children, once that has ended.
+    drained: Option<Drained>,
+    /// For [`waiters`]: set by [`Core::mark_torn_down`] when the cleanup is done. From then on, a new waiter is called at once.
     is_torn_down: bool,
 }
 
@@ -100,8 +106,8 @@ enum ExitState {
     /// The actor has stopped, and is waiting for its [children](super::child_exits).
     Lingering {
         reason: SmallReason,
-        /// Whether the calls that the actor left unanswered have been failed ahead of its exit. A child may be one of
-        /// the callers, and the two would otherwise wait for each other.
+        /// Set by [`Core::release_callers`], which fails the actor's unanswered calls ahead of its exit. A child may be one
+        /// of the callers, and the two would otherwise wait for each other.
         has_released_callers: bool,
     },
     /// New bonds and names are refused.
@@ -116,17 +122,27 @@ pub(crate) enum ExitTiming {
     Delayed,
 }
 
+/// The result of [`Core::begin_lingering`].
+pub(crate) enum Linger {
+    /// The actor is now `Lingering`. The caller must send the reason to the children, and wait for them.
+    Begun { reason: ExitReason, children: Children },
+    /// The actor stays `Decided`, and can exit at once.
+    NoChildren,
+    /// The actor was not in the state `Decided`, so nothing has changed.
+    OtherState,
+}
+
 impl Core {
     pub(crate) fn new(pid: AnyPid, type_name: fn() -> &'static str, options: &Options) -> Self {
         let mut lifecycle = Lifecycle {
-            start_wait: StartWait::None,
             kill: None,
             bonds: Outlined::NONE,
-            outgoing: Outlined::NONE,
             is_listed: false,
+            exit_state: ExitState::Running,
+            start_wait: StartWait::None,
+            outgoing: Outlined::NONE,
             extras: LazyBox::default(),
             drained: None,
-            exit_state: ExitState::Running,
             is_torn_down: false,
         };
         // A supervisor may lend a slot, in which the actor leaves state for its next instance.
@@ -209,22 +225,6 @@ impl Core {
         lifecycle.is_listed = true;
         Some(register())
     }
-
-    /// Changes the record of the actor's children. Returns `None` if the actor takes no more children.
-    pub(crate) fn with_children<T>(&self, change: impl FnOnce(&mut Children) -> T) -> Option<T> {
-        let changed = self.with_bonds(|bonds| {
-            if bonds.family.is_closed {
-                return None;
-            }
-            Some(change(&mut bonds.family.children))
-        });
-        changed.ok()?
-    }
-
-    /// The actor's shutdown time, if a supervisor started it and it has not exited.
-    pub(crate) fn shutdown_time(&self) -> Option<Shutdown> {
-        self.read_bonds(|bonds| bonds.family.shutdown)?
-    }
 }
 
 /// The transitions of an exit, in order.
@@ -249,7 +249,7 @@ impl Core {
         }
     }
 
-    /// Begins the exit of an actor whose own code has ended.
+    /// Begins the exit of an actor whose own code has ended. If it can exit at once, its state stays as it is until `mark_exited`.
     pub(crate) fn begin_exit(&self, reason: &ExitReason) -> ExitTiming {
         let mut lifecycle = self.lifecycle.lock();
         let has_tasks = lifecycle.extras.stopping_tasks.is_some();
@@ -265,23 +265,22 @@ impl Core {
         ExitTiming::Delayed
     }
 
-    /// Continues a delayed exit once the tasks have ended. If the actor has children, it moves to `Lingering`, and the caller
-    /// gets the exit reason and the children to stop. Returns `None` if it has no children, or is not in the state `Decided`.
-    pub(crate) fn begin_lingering(&self) -> Option<(ExitReason, Children)> {
+    /// Continues a delayed exit once the tasks have ended.
+    pub(crate) fn begin_lingering(&self) -> Linger {
         let mut lifecycle = self.lifecycle.lock();
-        let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
+        let ExitState::Decided(reason) = &lifecycle.exit_state else { return Linger::OtherState };
         // From here on the reason may go to other nodes, so its text is truncated to fit in a frame.
         let reason = reason.to_reason().bounded();
 
         lifecycle.refuse_new_children();
         let children = lifecycle.take_children();
         if children.is_empty() {
-            return None;
+            return Linger::NoChildren;
         }
 
         lifecycle.exit_state =
             ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
-        Some((reason, children))
+        Linger::Begun { reason, children }
     }
 
     /// Marks the actor as exited, and returns the cleanup that remains to be done. Returns `None` on any later call.
@@ -325,7 +324,7 @@ impl Core {
 /// How far the exit has come.
 impl Core {
     /// Whether the state is `Decided` or later: the actor's code has ended, or will end at its next await point.
-    pub(crate) fn is_doomed(&self) -> bool {
+    pub(crate) fn is_exit_decided(&self) -> bool {
         !matches!(self.lifecycle.lock().exit_state, ExitState::Running)
     }
 
@@ -356,24 +355,6 @@ impl Core {
 }
 
 impl Lifecycle {
-    fn has_children(&self) -> bool {
-        self.bonds.as_ref().is_some_and(|bonds| !bonds.family.children.is_empty())
-    }
-
-    /// An actor without bonds needs no flag: a child links to its parent, so the exit reaches a late one through that link.
-    fn refuse_new_children(&mut self) {
-        if let Some(bonds) = self.bonds.as_mut() {
-            bonds.family.is_closed = true;
-        }
-    }
-
-    fn take_children(&mut self) -> Children {
-        match self.bonds.as_mut() {
-            Some(bonds) => std::mem::take(&mut bonds.family.children),
-            None => Children::default(),
-        }
-    }
-
     /// Tasks and exit waiters are recorded in `extras`, so an actor that has never allocated `extras` has none.
     #[inline]
     fn may_have_tasks_or_waiters(&self) -> bool {

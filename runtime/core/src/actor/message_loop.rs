@@ -2,6 +2,9 @@
 //!
 //! Each round handles one item, which is a message or an event (`Info`), or else waits for the next batch. After an item, the
 //! actor may yield, so that a busy actor does not starve the other tasks of its thread.
+//!
+//! A round decides in two stages. `peek` takes nothing, and returns a [`Front`], which says whether the batch begins with a
+//! message that can be handled at once. Only if it does not, `begin_next` considers all other cases, and returns a [`Next`].
 
 mod fairness;
 pub(super) mod gating;
@@ -91,7 +94,7 @@ pub(super) fn serve<'a, A: Actor>(
         }
 
         // A stop lets begun handlers finish, and a `cx.then` is the rest of its handler. That may take a while, so the
-        // messages that the actor will not handle move on first.
+        // messages that the actor will not handle are released first, for its next instance if it has one.
         state.leave_messages_to_next_instance();
         Err(finish_continuations(actor, state.cx(), reason).await)
     }

@@ -10,6 +10,12 @@
 //! ├─── handled ─────┼── the actor's batch ───┼─── the queue ───┤
 //!                   └───────── the mailbox's length ───────────┘
 //! ```
+//!
+//! *Events*, such as timers and exit signals, share the queue, but these counters ignore them. A message is *postponed* if its
+//! method has a *guard*, a condition that does not hold yet. The actor sets that message aside, and it counts as handled here.
+//!
+//! An actor can be asked to exit in two ways. A *stop* takes effect after the current message. A *drain* refuses new messages,
+//! and takes effect after the queued ones. When either takes effect, the mailbox is *closed*: the actor gets no further batch.
 
 mod overflow;
 #[cfg(test)]
@@ -39,8 +45,11 @@ const IDLE_SLOTS_MAX: usize = 32;
 ///
 /// ```text
 /// Mailbox
-/// └─ Shared       what is read without the lock
-///    └─ Locked    what the lock protects: the queue and its State
+/// └─ Shared              called AnyMailbox when the message type is erased
+///    ├─ handled, ...     the counters and settings that are read without the lock
+///    └─ Mutex<Locked>    the lock
+///       ├─ State         pushed, taken, and the other bookkeeping
+///       └─ Queue         the messages and events
 /// ```
 ///
 /// These structs are `repr(C)`, so that the fields that the actor writes for each message stay apart from those that senders
@@ -48,12 +57,21 @@ const IDLE_SLOTS_MAX: usize = 32;
 #[repr(C)]
 pub(crate) struct Mailbox<M> {
     pub(super) shared: Shared<Queue<Item<M>>>,
-    /// Returns the index of a message's method, if that method has a guard: a condition for which its messages wait.
+    /// Returns the index of a message's method, if that method has a guard.
     pub(super) guarded_method_of: fn(&M) -> Option<usize>,
 }
 
 /// A [`Mailbox`] with its message type erased, so that its methods are compiled only once. Every `Mailbox` dereferences to it.
 pub(crate) type AnyMailbox = Shared<dyn AnyQueue>;
+
+impl<M: Send + 'static> Deref for Mailbox<M> {
+    type Target = AnyMailbox;
+
+    #[inline]
+    fn deref(&self) -> &AnyMailbox {
+        &self.shared
+    }
+}
 
 /// The data that an actor shares with its senders. `Q` is the type of the queue.
 #[repr(C)]
@@ -145,7 +163,7 @@ impl<M: Send + 'static> Mailbox<M> {
             None => self.lock_contended(),
         };
 
-        // After a stop, messages are accepted until the exit takes what is left in the queue. A drain refuses them at once.
+        // A drain refuses messages from the moment it is requested, but a stop only once the exiting actor empties the queue.
         if locked.state.stopping.refuses_messages() || !locked.state.has_known_room() {
             return Err(message);
         }
@@ -190,6 +208,8 @@ impl<M: Send + 'static> Mailbox<M> {
             return self.take_slow_path(locked, batch, task);
         }
 
+        // No bytes need accounting for here. Only messages from other nodes have a size, and recording one makes
+        // `may_have_backpressure` true.
         self.take_queue(&mut locked, batch, task)
     }
 
@@ -244,15 +264,6 @@ impl<M: Send + 'static> Mailbox<M> {
             senders.wake(self);
         }
         polled
-    }
-}
-
-impl<M: Send + 'static> Deref for Mailbox<M> {
-    type Target = AnyMailbox;
-
-    #[inline]
-    fn deref(&self) -> &AnyMailbox {
-        &self.shared
     }
 }
 

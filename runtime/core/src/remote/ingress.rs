@@ -26,7 +26,7 @@ use crate::function::registered;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
-use crate::remote::admission::admit;
+use crate::remote::admission;
 use crate::remote::answer::WakeBatch;
 use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
@@ -69,7 +69,8 @@ impl SessionIngress {
         payload: &[u8],
         wakes: &mut WakeBatch<'_>,
     ) -> Result<(), ProtocolViolation> {
-        if !self.admit(&header) {
+        // A node that does not trust its peers restricts what they may send. `admit` answers the requests that it refuses.
+        if !admission::admit(self.source(), &header) {
             return Ok(());
         }
 
@@ -91,6 +92,7 @@ impl SessionIngress {
                 let cast = EncodedMessage { key: self.method(method)?, check, payload };
                 self.on_routed_cast(to, cast, back);
             }
+            // The peer could not deliver a `RoutedCast` of this node, and has sent it back.
             Header::Returned { back, method } => {
                 self.peer.on_returned(&self.node, back, method, payload);
             }
@@ -109,6 +111,7 @@ impl SessionIngress {
             // Flow control.
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
+            // The peer asks for an empty reply, which arrives after all casts that this node has sent back so far.
             Header::Flush { call } => self.peer.acknowledge(call),
 
             // Remote spawns.
@@ -124,12 +127,14 @@ impl SessionIngress {
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.peer.on_await_start(&self.node, to, call),
             Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
+            // The peer asks for a reply once the work that its earlier casts have caused is done.
             Header::AwaitCasts { call, time_left } => {
                 self.peer.on_await_casts(&self.node, call, time_left);
             }
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.node.on_await_children(&self.peer, from, is_stopping, call);
             }
+            // The actor `to` is being drained, and must stop waiting for its children.
             Header::SkipChildren { to } => self.node.skip_children(to),
             Header::IsGroupSupervised { call, group } => {
                 self.peer.on_is_group_supervised(&self.node, &group, call);
@@ -144,9 +149,11 @@ impl SessionIngress {
             Header::Run(request) => registered::on_run(self.source(), request, check, payload),
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
 
-            // The peer's shutdown.
+            // The peer's shutdown has three announcements. First, it has begun to drain or to stop its actors.
             Header::Leaving => self.node.on_leaving(&self.peer),
+            // The peer is shutting down. It sends this again when its program's actors have stopped.
             Header::Stopping { has_actors } => self.node.on_stopping(&self.peer, has_actors),
+            // The peer is about to close the session, and asks for a reply once no `RoutedCast` is in flight to it.
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
 
             // Signals between actors.
@@ -161,22 +168,15 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // Prefixes of other headers. The caller has already removed those that are well formed.
+            // These four are prefixes of another header. They never get here, because `remote/batch.rs` removes or rejects them.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
             | Header::Followed { .. } => {}
+            // This prefix is removed together with the fingerprint that follows it. If it is still here, the envelope is malformed.
             Header::Checked => return Err(missing_fingerprint()),
         }
         Ok(())
-    }
-
-    /// Returns `false` if the envelope was refused. A node with untrusted peers, such as a gateway, restricts what they may send.
-    fn admit(&self, header: &Header) -> bool {
-        match self.node.only_callee().get() {
-            Some(callee) => admit(self.source(), callee, header),
-            None => true,
-        }
     }
 
     /// Delivers consecutive casts to one receiver. `cell` is `None` if that actor does not exist.
@@ -224,6 +224,7 @@ impl SessionIngress {
 
     /// Delivers a cast that was sent through a `Ref`, or returns it to its sender if the actor cannot take it.
     fn on_routed_cast(&self, to: u64, cast: EncodedMessage<'_>, back: ReturnAddress) {
+        // Remember that peers send such casts here, so that this node's shutdown sends `Farewell` and waits for those in flight.
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
             && let Some(verdict) =
@@ -246,6 +247,7 @@ impl SessionIngress {
             return None;
         };
 
+        // The slot stands for the waiting caller. Unlike `fill`, `fail` also tells it whether the handler has caused the error.
         match answer {
             Ok(reply) => slot.fill(self.source(), Ok(reply)),
             Err(failed) => slot.fail(self.source(), failed),
@@ -260,6 +262,8 @@ impl SessionIngress {
 
     /// Handles a reader's request for more items of a streamed reply.
     fn on_pull(&self, stream: CallRef, call: CallRef) {
+        // If the stream is unknown, it was lost with an earlier session. The error goes to the reader on the peer, so it names
+        // this node as the one to which the connection was lost.
         self.peer.on_pull(stream, call, || CallError::NoConnection(self.node.name().clone()));
     }
 

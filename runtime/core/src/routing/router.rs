@@ -138,6 +138,8 @@ impl Router {
 
         // Each sender keeps to one lane, an ordered stream within the connection to another node.
         let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
+
+        // This cast is sent directly, so it has spent no time in the router's queue.
         let queued_since = None;
         let sent = self.send_and_unlock(route, &binding.instance, message, lane, queued_since);
         if matches!(sent, Err(Unsent::Unavailable)) {

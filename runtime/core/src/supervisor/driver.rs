@@ -3,11 +3,10 @@
 //! An input of the state machine is a request from a caller, or an event such as the exit of a child. Its outputs are commands,
 //! such as starting a child, which this module performs. Their results come back later, through [`reports`](super::reports).
 //!
-//! Three things follow the status of each child:
-//! - *Singletons* ([`singletons`]): of the supervisors that have a child with the same cluster name, only one runs it.
-//! - *Placement* ([`placement`](super::placement)): children are counted by node, so that new ones can be spread evenly.
-//! - *Addresses* ([`reservations`](super::reservations)): a child's names stay reserved while it restarts, so casts wait for it.
+//! One *step* passes one input to the state machine. Around each step, [`bookkeeping`] updates what the supervisor records
+//! outside the state machine. Afterwards, [`deadlines`] sets the timers for work that is due later, such as a delayed restart.
 
+mod bookkeeping;
 mod claims;
 mod deadlines;
 mod singletons;
@@ -20,12 +19,11 @@ use tokio::time::Instant;
 use super::{PendingReply, Supervisor};
 use crate::actor::context::Cx;
 use crate::ordered::OrdMap;
-use crate::proto::supervision::{
-    Answer, ChildKey, ExitCause, Input, Output, Request, RequestId, State,
-};
+use crate::proto::supervision::{Answer, ExitCause, Input, Output, Request, RequestId, State};
 use crate::reason::ExitReason;
 pub(super) use deadlines::Elapsed;
 
+/// Programs filter their logs by this released name, so it stays although it differs from the module's path.
 const LOG_TARGET: &str = "starlings_runtime::supervisor::performing";
 
 /// A supervisor's state machine, with its clock and the callers that wait for it.
@@ -91,43 +89,17 @@ impl Supervisor {
     /// Passes one input to the state machine, and performs the outputs.
     pub(super) fn handle_input(&mut self, input: Input, cx: &Cx<Self>) {
         let child = self.driver.state.child_of(&input);
-
-        // A child that is a supervisor leaves its children's names here when it exits. They are filed under its pid, so they
-        // must be collected before the step forgets that pid.
-        self.collect_names_of_grandchildren(child, &input);
-
+        self.before_step(child, &input);
         let outputs = self.driver.step(input);
-        if self.driver.state.is_shutting_down() {
-            // `branch` holds the flags that the other supervisors in the tree can read.
-            self.branch.note_stopping();
-        }
-        self.follow_status(child, cx);
+        self.sync_after_step(child, cx);
 
-        // Unless a caller, a sibling or a name waits for a child's start, its success need not wake the supervisor.
-        let is_deferrable = self.is_start_deferrable();
-        self.reports.set_start_deferrable(is_deferrable);
         for output in outputs {
             self.perform(output, cx);
         }
-
-        // The input may have begun or ended a restart delay. If an actor owns these children, its stop waits for a restart
-        // that is due soon, so it needs that time too.
-        self.publish_next_restart();
-        self.set_alarm(cx);
+        self.set_timers(cx);
     }
 
-    /// Updates singletons, placement and addresses after a step. `child` is the child that the input was about, if any.
-    fn follow_status(&mut self, child: Option<ChildKey>, cx: &Cx<Self>) {
-        // A singleton that has finished its work must not be started by another node.
-        let finished = self.driver.state.take_finished_singletons();
-        self.update_singletons(child, &finished);
-
-        if let Some(key) = child {
-            self.placements.update(key, &self.driver.state, &mut self.records);
-            self.update_addresses(key, cx.node());
-        }
-    }
-
+    /// Carries out one command of the state machine.
     fn perform(&mut self, output: Output, cx: &Cx<Self>) {
         match output {
             Output::Start { key } => self.start_child_task(key, cx),
@@ -148,13 +120,8 @@ impl Supervisor {
         let node = cx.node().name();
         let supervisor = cx.pid();
         if cause == ExitCause::Intensity {
-            // The supervisor has exceeded its restart limit.
-            self.branch.note_given_up();
-
-            // This supervisor may itself be a singleton child. Its parent would take the exit reason `Shutdown` for finished
-            // work, and no other node would take over.
-            singletons::tell_parent_work_is_unfinished(cx);
-            self.log_giving_up();
+            // The children have needed more restarts than the supervisor allows.
+            self.report_giving_up(cx);
         }
 
         if matches!(cause, ExitCause::Asked | ExitCause::AutoShutdown) {

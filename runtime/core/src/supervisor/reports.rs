@@ -55,7 +55,7 @@ impl Supervisor {
     }
 
     /// Whether nothing depends on the next start. Its report is then deferred, which saves a wake-up for each restart.
-    pub(super) fn is_start_deferrable(&self) -> bool {
+    pub(super) fn is_wake_up_deferrable(&self) -> bool {
         let Some(key) = self.driver.state.deferrable_start() else { return false };
         !self.start_affects_singletons(key) && !self.start_releases_addresses(key)
     }
@@ -74,7 +74,7 @@ struct Shared {
     queue: Mutex<Queue>,
     notify: Notify,
     /// Whether the report of a successful start can wait until something else wakes the supervisor.
-    is_start_deferrable: AtomicBool,
+    is_wake_up_deferrable: AtomicBool,
 }
 
 #[derive(Default)]
@@ -111,8 +111,8 @@ impl Reports {
     ///
     /// The value is read under the mailbox's lock, which the supervisor takes before it goes idle. So either the
     /// supervisor finds the event of a start, or the start finds the new value.
-    pub(super) fn set_start_deferrable(&self, is_deferrable: bool) {
-        self.shared.is_start_deferrable.store(is_deferrable, Ordering::Relaxed);
+    pub(super) fn set_wake_up_deferrable(&self, is_deferrable: bool) {
+        self.shared.is_wake_up_deferrable.store(is_deferrable, Ordering::Relaxed);
     }
 
     /// Creates the reporter for one start of this child.
@@ -122,7 +122,7 @@ impl Reports {
 
     /// Reports a successful start, and then releases the child's exit, which `proto::links` has held back.
     fn push_started(&self, key: ChildKey, pid: &AnyPid) {
-        let Shared { queue, notify, is_start_deferrable } = &*self.shared;
+        let Shared { queue, notify, is_wake_up_deferrable } = &*self.shared;
         queue.lock().waiting.push(Report::Start(key, Input::Started { key, pid: pid.clone() }));
         notify.notify_one();
 
@@ -131,7 +131,7 @@ impl Reports {
         };
         // A shared event would not do: another thread may still be about to send it, and the exit would overtake it.
         cell.push_info_lazily(Info::new(Reported), &|| {
-            !is_start_deferrable.load(Ordering::Relaxed)
+            !is_wake_up_deferrable.load(Ordering::Relaxed)
         });
         if let Ok(Some(exit)) = cell.core().with_bonds(|bonds| bonds.release(pid)) {
             cell.push_info(Info::new(exit));

@@ -7,9 +7,8 @@ use starlings_runtime::{Cx, Reply};
 
 use crate::durable::Durable;
 use crate::durable::idempotency::Call;
-use crate::durable::in_memory::Receipt;
+use crate::durable::in_memory::{Receipt, instance_of};
 use crate::durable::serving::{apply, apply_call, digest};
-use crate::durable::turn::instance_of;
 use crate::durable::wire::{LineId, Message, Response, encode};
 use crate::state::instance::Instance;
 

@@ -283,7 +283,7 @@ impl Ending {
 
     fn end_unfinished(&self) {
         let is_terminating = self.actor.activity().is_some_and(Activity::is_terminating);
-        if is_terminating || self.actor.core().is_doomed() {
+        if is_terminating || self.actor.core().is_exit_decided() {
             return self.end_at_exit();
         }
         if self.was_full.load(Ordering::Relaxed) {

@@ -1,7 +1,9 @@
 //! The phases of a shutdown, and the steps that other crates register for them.
 //!
-//! A phase runs the runtime's own step, and then the registered ones in the order of their names. The [`Schedule`] limits
-//! their time.
+//! A phase runs the runtime's own step, and then the registered ones in the order of their names.
+//!
+//! Nothing in this file limits their time. `shutdown/drain.rs` cuts off each phase of the drain when the [`Schedule`] says so,
+//! and `enforce_deadline` in `shutdown.rs` applies the deadline of the whole shutdown.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -75,7 +77,7 @@ pub(in crate::node) struct Progress {
     /// The name of the latest step, which the log shows if time runs out.
     pub(in crate::node) step: Mutex<&'static str>,
     /// The phase that the deadline has cut off.
-    pub(in crate::node) late: OnceLock<&'static str>,
+    pub(in crate::node) cut_off_phase: OnceLock<&'static str>,
     /// Decides how much of the shutdown time each phase may use.
     pub(in crate::node) schedule: Mutex<Schedule>,
     /// The instant from which the times of `schedule` count.
@@ -98,10 +100,10 @@ impl Progress {
 
 impl Node {
     /// Registers a step for a phase of the shutdown, in place of any step of that phase with the same name. The log shows the
-    /// name if the step is late.
+    /// name if the step runs out of time.
     ///
-    /// The phase ends when its steps have, or, in the drain, when its time is up. A step is skipped if it is registered too
-    /// late, or if an earlier step of its phase uses up that time.
+    /// The phase ends when its steps have, or, in the drain, when its time is up. A step is skipped if it is registered after
+    /// the runtime's own step of that phase has ended, or if an earlier step of its phase uses up that time.
     #[doc(hidden)]
     pub fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
         self.extension(Steps::default).0.lock().insert(StepKey { phase, name }, step);
@@ -142,6 +144,6 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn late_phase(&self) -> Option<&'static str> {
-        self.0.progress.late.get().copied()
+        self.0.progress.cut_off_phase.get().copied()
     }
 }

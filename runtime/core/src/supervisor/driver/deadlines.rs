@@ -15,6 +15,15 @@ use crate::supervisor::{Supervisor, send_event};
 pub(in crate::supervisor) struct Elapsed;
 
 impl Supervisor {
+    /// Updates the timers after a step of the state machine, which may have begun or ended a restart delay.
+    ///
+    /// An actor that drains together with its children waits for a restart that is due soon, so the time of the next restart is
+    /// also published for that actor. See [`unit`](mod@super::unit).
+    pub(super) fn set_timers(&mut self, cx: &Cx<Self>) {
+        self.publish_next_restart();
+        self.set_alarm(cx);
+    }
+
     /// Sets the alarm to the next deadline. If the deadline has moved later, the alarm is left to fire early and is set
     /// again then. This avoids resetting it at every exit while many children are stopping.
     pub(in crate::supervisor) fn set_alarm(&mut self, cx: &Cx<Self>) {
