@@ -11,12 +11,13 @@
 //! Events share the queue with messages, so a `Down` follows the messages that were sent before it. A bounded tokio channel
 //! would need a semaphore operation for each message, and a second queue for events.
 //!
-//! Start with [`typed`], which declares the mailbox and moves its messages. This file has the operations that need no message type.
+//! Start with [`typed`], which moves the messages, and [`layout`]. This file has the operations that need no message type.
 
 mod arrived;
 mod contention;
 mod guards;
 mod item;
+mod layout;
 pub(crate) mod leftovers;
 pub(crate) mod postponed;
 mod pressure;
@@ -33,10 +34,11 @@ mod waiting_senders;
 pub(crate) use arrived::Arrived;
 pub use item::Overflow;
 pub(crate) use item::{AnyQueue, Baggage, Dropped, Fill, Item, Origin, Refused, Traced};
+use layout::Locked;
+pub(crate) use layout::{AnyMailbox, Mailbox};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
 use sync::{MutexGuard, Ordering};
-pub(crate) use typed::{AnyMailbox, Mailbox};
-use typed::{Locked, State};
+use typed::State;
 
 use crate::actor::events::Info;
 use crate::drain::work_tracking::{Incoming, Inlet};

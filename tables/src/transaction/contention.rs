@@ -102,7 +102,7 @@ impl<'a> Contention<'a> {
         }
     }
 
-    pub(super) fn on_conflict(&mut self) -> Result<(), TableError> {
+    pub(super) fn note_conflict_and_check_deadline(&mut self) -> Result<(), TableError> {
         if let Some(ticket) = &self.ticket {
             ticket.note_conflict();
         }

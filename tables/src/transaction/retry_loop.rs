@@ -124,10 +124,10 @@ impl Tables {
                     };
                     return Ok(Finished { value, version, held });
                 }
-                Outcome::Fetched(snapshot) => snapshot,
+                Outcome::ContinueOn(snapshot) => snapshot,
                 // Rare paths are boxed, to keep the future of every transaction small.
                 Outcome::Retry => Box::pin(state.next_attempt()).await?,
-                Outcome::Conflict(reads) => {
+                Outcome::RetryAfterConflict(reads) => {
                     Box::pin(state.next_attempt_after_conflict(reads)).await?
                 }
             };
@@ -180,16 +180,16 @@ enum Action {
     Fetch { snapshot: Source, missed: Wanted },
 }
 
-/// The result of an [`Action`].
+/// The next step of the loop after an [`Action`].
 enum Outcome {
     /// The transaction has succeeded.
     Done(Committed),
     /// The commit was refused, because one of these reads is stale.
-    Conflict(SnapshotReads),
+    RetryAfterConflict(SnapshotReads),
     /// The attempt has ended without trying to commit.
     Retry,
     /// The same attempt continues on this snapshot, which includes the missed rows.
-    Fetched(Source),
+    ContinueOn(Source),
 }
 
 impl<'a> RetryState<'a> {
@@ -259,8 +259,8 @@ impl<'a> RetryState<'a> {
                         Ok(Outcome::Done(committed))
                     }
                     CommitOutcome::Conflict => {
-                        self.contention.on_conflict()?;
-                        Ok(Outcome::Conflict(reads))
+                        self.contention.note_conflict_and_check_deadline()?;
+                        Ok(Outcome::RetryAfterConflict(reads))
                     }
                 }
             }
@@ -290,6 +290,7 @@ impl<'a> RetryState<'a> {
     /// Returns whether the reads reflect every write that was acknowledged before the transaction began. They may not, because
     /// this node can lag behind the leader.
     async fn validate(&mut self, reads: &SnapshotReads) -> Result<bool, TableError> {
+        // After an earlier attempt has caught up, every later snapshot includes those writes.
         if self.has_caught_up || reads.is_empty() {
             return Ok(true);
         }
@@ -303,10 +304,10 @@ impl<'a> RetryState<'a> {
     async fn fetch(&mut self, snapshot: Source, missed: Wanted) -> Result<Outcome, TableError> {
         let Some(snapshot) = self.guest_reads.fetch(self.tables, snapshot, missed).await? else {
             // The snapshot has expired or grown too large. That counts as a conflict, so that the retry deadline applies.
-            self.contention.on_conflict()?;
+            self.contention.note_conflict_and_check_deadline()?;
             return Ok(Outcome::Retry);
         };
-        Ok(Outcome::Fetched(snapshot))
+        Ok(Outcome::ContinueOn(snapshot))
     }
 
     /// Begins another attempt, and returns its snapshot.

@@ -67,7 +67,7 @@ impl Node {
     /// Tells the children of an actor that has stopped, and waits for those that exit with it.
     pub(super) async fn linger(&self, cell: &dyn AnyCell) {
         let core = cell.core();
-        let Linger::Begun { reason, children } = core.begin_lingering() else { return };
+        let Some(Linger { reason, children }) = core.begin_lingering() else { return };
         cell.close_mailbox();
         let exiting = self.signal_children(core.pid(), children.local, &reason);
         // A child that can still run may be waiting for the answer to a call.

@@ -5,8 +5,9 @@
 //! The backoff adapts to the number of pushes in the meantime, so that most senders wait for only a push or two.
 //! Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
 
+use super::layout::{Locked, Shared};
 use super::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
-use super::typed::{Locked, Shared, State};
+use super::typed::State;
 use super::{Item, Mailbox};
 use crate::mailbox::queue::Queue;
 

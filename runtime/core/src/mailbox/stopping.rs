@@ -1,4 +1,8 @@
 //! The end of a mailbox: when its actor obeys a request to stop, and how the mailbox then closes.
+//!
+//! A *drain* refuses new messages at once, and takes effect after the queued ones. A *stop* takes effect after the current
+//! message, but the mailbox accepts messages until the exiting actor calls `close_with`. The actor does not handle those that
+//! are queued then: it discards them, or hands them on.
 
 use super::queue::Queue;
 use super::sync::Ordering;
@@ -102,7 +106,7 @@ impl<M: Send + 'static> Mailbox<M> {
     /// Refuses all further messages and events, and passes the queued ones to `take`, unless there are none. Returns how many
     /// accepted messages the actor has not begun.
     pub(crate) fn close_with(&self, take: impl FnOnce(&mut Queue<Item<M>>)) -> u64 {
-        let mut locked = self.shared.locked.lock();
+        let mut locked = self.lock();
         let unhandled = self.note_closed(&mut locked.state);
         let wakeups = locked.state.take_waiting();
         let mut queue = std::mem::take(&mut locked.queue);

@@ -39,7 +39,7 @@ impl Attention {
 /// The room that the last check has found.
 pub(super) struct KnownRoom {
     /// The count of `pushed` at which the next check is due.
-    check_at: u64,
+    pub(super) check_at: u64,
 }
 
 impl KnownRoom {
@@ -52,14 +52,6 @@ impl KnownRoom {
     #[inline]
     pub(super) fn forget(&mut self) {
         self.check_at = ALWAYS;
-    }
-}
-
-impl State {
-    /// Whether a sender may rely on the last check for room.
-    #[inline]
-    pub(super) fn has_known_room(&self) -> bool {
-        self.pushed < self.known_room.check_at
     }
 }
 

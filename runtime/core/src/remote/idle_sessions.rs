@@ -95,7 +95,7 @@ impl Peer {
         self.used.swap(false, Ordering::Relaxed)
             || self.awaited() > 0
             || self.pauses.has_any()
-            || !self.sources.is_empty()
+            || !self.reply_streams.is_empty()
             || self.has_bonds(node)
             || node.needs().need(self.instance())
     }

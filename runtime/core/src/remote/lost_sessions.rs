@@ -119,7 +119,7 @@ impl Peer {
 
     fn fail(self: &Arc<Self>, node: &Node, epoch: u64, reason: &ExitReason) {
         self.fail_slots(node, reason);
-        self.sources.close_all();
+        self.reply_streams.close_all();
         for cell in self.bonded_serials().into_iter().filter_map(|serial| node.cell(serial)) {
             cell.on_loss(node, self, epoch, reason);
         }

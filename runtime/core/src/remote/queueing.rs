@@ -178,7 +178,7 @@ impl Peer {
                     let peer = self.instance().node.as_str();
                     node.report_problem(Loss::BadMessage.problem(peer, &refusal(self)));
                 }
-                Deferred::Close(stream) => self.sources.close(stream),
+                Deferred::Close(stream) => self.reply_streams.close(stream),
             }
         }
     }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Core, ExitWaiter};
+use super::{Core, ExitWaiter, Lifecycle};
 use crate::actor::tasks::TasksStopped;
 use crate::hosting::handoff::{BusyCount, Handoff};
 use crate::lazy::Unset;
+use crate::spawn::Options;
 use crate::supervisor::restart_state::LentSlot;
 
 /// The parts of the lifecycle that a plain actor does not have.
@@ -37,6 +38,22 @@ impl Unset for Extras {
         work: BusyCount::ZERO,
         finish_by: None,
     };
+}
+
+impl Lifecycle {
+    /// Keeps the slot that a supervisor may lend, in which the actor leaves state for its next instance.
+    #[inline]
+    pub(super) fn borrow_slot(&mut self, options: &Options) {
+        if let Some(slot) = &options.slot {
+            self.extras.get_or_allocate().slot = Some(slot.clone());
+        }
+    }
+
+    /// Tasks and exit waiters are recorded in `extras`, so an actor that has never allocated `extras` has none.
+    #[inline]
+    pub(super) fn may_have_tasks_or_waiters(&self) -> bool {
+        self.extras.is_allocated()
+    }
 }
 
 impl Core {

@@ -43,7 +43,7 @@ impl Core {
         change: impl FnOnce(&mut Bonds) -> (T, Option<(AnyPid, Signal)>),
     ) -> Result<T, ExitReason> {
         let mut lifecycle = self.lifecycle.lock();
-        if let Some(reason) = lifecycle.reason_if_exited() {
+        if let Some(reason) = lifecycle.exit_state.reason_if_exited() {
             return Err(reason.clone());
         }
 
@@ -195,7 +195,7 @@ impl Lifecycle {
         sent: Result<u64, ExitReason>,
         unlink: Option<u64>,
     ) -> Result<Effect, ExitReason> {
-        if let Some(reason) = self.reason_if_exited() {
+        if let Some(reason) = self.exit_state.reason_if_exited() {
             return Err(reason.clone());
         }
 

@@ -82,7 +82,7 @@ impl Core {
         gave_up: Box<dyn Fn() -> bool + Send>,
     ) {
         let mut lifecycle = self.lifecycle.lock();
-        if lifecycle.has_exited() {
+        if lifecycle.exit_state.has_exited() {
             drop(lifecycle);
             return act();
         }
@@ -94,7 +94,7 @@ impl Core {
     /// Intercepts the actor's first stop request: `act` is called instead of stopping the actor.
     pub(crate) fn at_stop(&self, act: Box<dyn FnOnce(&ExitReason) + Send>) {
         let mut lifecycle = self.lifecycle.lock();
-        if !lifecycle.has_exited() {
+        if !lifecycle.exit_state.has_exited() {
             let gave_up = Box::new(|| false);
             lifecycle.extras.exit_waiters.push(ExitWaiter {
                 at: NotifyAt::StopRequested,

@@ -94,10 +94,10 @@ impl Source {
         let buffer = Mutex::new(Buffer { _owed: Some(owed), ..Buffer::default() });
         let source = Arc::new(Self { peer, id, buffer, changed: Notify::new() });
         let peer = &source.peer;
-        peer.sources.0.lock().insert(id, Arc::clone(&source));
+        peer.reply_streams.0.lock().insert(id, Arc::clone(&source));
         // Checked after the insertion, so that the loss of the session is noticed here or by `close_all`.
         if call.is_cancelled() || peer.session().is_none() {
-            peer.sources.close(id);
+            peer.reply_streams.close(id);
         }
         (Arc::clone(&source), Export { source, is_sent: false.into() })
     }
@@ -195,7 +195,7 @@ impl Outgoing {
             Ok(accepted) => is_last && !accepted.is_queued,
         };
         if has_ended {
-            peer.sources.close(stream);
+            peer.reply_streams.close(stream);
         }
         if let Some(why) = sent.err().and_then(CastError::unsendable) {
             let error = CallError::BadMessage(format!("cannot send an item: {why}"));
@@ -231,7 +231,7 @@ impl Peer {
         call: CallRef,
         lost: impl FnOnce() -> CallError,
     ) {
-        let source = self.sources.0.lock().get(&stream).cloned();
+        let source = self.reply_streams.0.lock().get(&stream).cloned();
         if let Some(source) = source {
             let mut buffer = source.buffer.lock();
             buffer.pull = Some(call);
@@ -258,7 +258,7 @@ impl Export {
 impl Drop for Export {
     fn drop(&mut self) {
         if !*self.is_sent.get_mut() {
-            self.source.peer.sources.close(self.source.id);
+            self.source.peer.reply_streams.close(self.source.id);
         }
     }
 }

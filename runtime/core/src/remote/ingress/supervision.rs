@@ -1,0 +1,55 @@
+//! Handles the requests and notices between parents and children on different nodes.
+
+use std::time::Duration;
+
+use super::SessionIngress;
+use crate::reason::ExitReason;
+use crate::remote::wire::CallRef;
+use crate::routing::remote_names::NameChange;
+use crate::routing::supervised_groups::GroupId;
+use crate::supervisor::report_drained;
+
+impl SessionIngress {
+    pub(super) fn on_await_start(&self, to: u64, call: CallRef) {
+        self.peer.on_await_start(&self.node, to, call);
+    }
+
+    pub(super) fn on_await_exit(&self, to: u64, call: CallRef) {
+        self.node.on_await_exit(&self.peer, to, call);
+    }
+
+    /// Replies once the work that the peer's earlier casts have caused is done.
+    pub(super) fn on_await_casts(&self, call: CallRef, time_left: Duration) {
+        self.peer.on_await_casts(&self.node, call, time_left);
+    }
+
+    pub(super) fn on_await_children(&self, from: u64, is_stopping: bool, call: CallRef) {
+        self.node.on_await_children(&self.peer, from, is_stopping, call);
+    }
+
+    /// The actor `to` is being drained, and must stop waiting for its children.
+    pub(super) fn on_skip_children(&self, to: u64) {
+        self.node.skip_children(to);
+    }
+
+    pub(super) fn on_child_name(&self, name: String, change: NameChange) {
+        self.peer.on_child_name(&self.node, name, change);
+    }
+
+    pub(super) fn on_child_removed(&self, name: &str) {
+        self.node.on_singleton_removed(name);
+    }
+
+    pub(super) fn on_is_group_supervised(&self, group: &GroupId, call: CallRef) {
+        self.peer.on_is_group_supervised(&self.node, group, call);
+    }
+
+    pub(super) fn on_parent_exit(&self, serial: u64, reason: ExitReason, call: CallRef) {
+        self.node.on_parent_exited(&self.remote_pid(serial), &reason.bounded(), call);
+    }
+
+    /// Tells a local supervisor not to restart its remote child, which is being drained.
+    pub(super) fn on_drained(&self, child: u64, parent: u64) {
+        report_drained(&self.node.own_pid(parent), self.remote_pid(child));
+    }
+}
