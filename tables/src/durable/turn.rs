@@ -2,18 +2,15 @@
 //!
 //! 1. Stage: while the handler runs, what it asks for is held back. [`Staged`] collects what will be stored with the state: its
 //!    sends, and its changes of jobs and reminders. [`Effects`] collects what is not stored: its tasks, timers and events.
-//! 2. Submit: [`end_turn`] passes the actor's state and `Staged` to a background writer. Unless the writer *accepts* them, the
-//!    turn is rolled back: the actor returns to its committed state, which is the latest one that the writer has accepted.
-//! 3. Release: the effects and the reply proceed once the writer has *stored* what it accepted.
-//!
-//! A [`Receipt`] is stored with the turn. It identifies the message, so that a duplicate has no effect, and holds the reply of
-//! an idempotent call.
+//! 2. Submit: [`end_turn`] passes the actor's state and `Staged` to a background writer. A turn that the writer accepts is
+//!    *committed*. Any other turn is *rolled back*: the actor returns to the state of its latest commit.
+//! 3. Release: the effects and the reply proceed once the writer has stored the commit.
 
 mod failure;
 
 use std::sync::Arc;
 
-use failure::OnOverload;
+use failure::Sender;
 use starlings_runtime::service::{Effects, HoldingEffects};
 use starlings_runtime::{CallError, Cx, ExitReason};
 
@@ -31,98 +28,107 @@ struct Turn {
     may_change: bool,
 }
 
-/// How a handler has ended.
-enum Verdict {
-    /// All that it has done is to be stored.
-    Completed(Receipt),
-    /// It has replied with an `Err` under `durable = Strict`. Only the receipt is stored, so that a retry gets the same reply.
-    Declined(Receipt),
-    /// Nothing is stored, so the message does not count as handled.
-    Failed(CallError),
+/// What the writer has accepted of a turn. It may not be stored yet.
+enum Submitted {
+    /// All that the handler has done.
+    Changes,
+    /// All that the handler has done, which includes deleting the stored state.
+    Deletion,
+    /// Only the receipt, because the handler has replied with an `Err` under `durable = Strict`.
+    Declined,
 }
 
-/// Commits a turn or rolls it back. Returns `Ok` if the caller is to get the handler's reply.
+/// Commits a turn and releases its effects once it is stored, or rolls the turn back.
 ///
-/// `handled` is an error if the handler has failed, for example with a caught panic. A reply of `Err` is not a failure.
+/// The [`Receipt`] identifies the handled message, so that a duplicate has no effect. `receipt` is `Ok` whatever the handler has
+/// replied, even an `Err`. It is an error if the message must not count as handled, for example after a caught panic.
+///
+/// There are three outcomes:
+/// - The turn is committed, and the result is `Ok`.
+/// - The handler has *declined*, by replying with an `Err` under `durable = Strict`. The turn is rolled back, but its receipt is
+///   submitted. The result is `Ok`, so that the caller gets the handler's reply.
+/// - `receipt` is an error, an operation of the handler was refused, or the writer refuses the turn. The turn is rolled back,
+///   nothing is stored, and the result is the error.
+///
+/// A handler that panics and does not get here has passed nothing to the writer.
 pub fn end_turn<A: Durable>(
     holding: HoldingEffects,
     actor: &mut A,
     cx: &Cx<A>,
     may_change: bool,
-    handled: Result<Receipt, CallError>,
+    receipt: Result<Receipt, CallError>,
 ) -> Result<(), CallError> {
     let mut turn = Turn { effects: holding.finish(), instance: instance_of(cx), may_change };
-    let on_overload = OnOverload::for_message(&handled);
-    let staged = turn.instance.take_staged();
+    let sender = Sender::of(&receipt);
 
-    let error = match turn.classify(handled, &staged) {
-        Verdict::Completed(receipt) => match turn.submit(actor, cx, staged, receipt) {
-            Ok(()) => {
-                turn.release_effects();
-                return Ok(());
-            }
-            Err(error) => error,
-        },
-        Verdict::Declined(receipt) => {
-            let accepted =
-                turn.instance.submit_to_writer(StateChange::Keep, Staged::default(), receipt);
-            drop(staged);
-            match accepted {
-                Ok(()) => {
-                    turn.roll_back(actor, cx);
-                    return Ok(());
-                }
-                Err(error) => error,
-            }
+    match turn.submit(actor, receipt) {
+        Ok(Submitted::Changes) => turn.release_effects(),
+        Ok(Submitted::Deletion) => {
+            // The commit deletes the stored state, but `actor` still has its old fields.
+            turn.restore_committed_state(actor, cx);
+            turn.release_effects();
         }
-        Verdict::Failed(error) => {
-            drop(staged);
-            error
+        Ok(Submitted::Declined) => turn.roll_back(actor, cx),
+        Err(error) => {
+            failure::report(&turn.instance, A::NAME, &error, sender);
+            turn.roll_back(actor, cx);
+            return Err(error);
         }
-    };
-
-    failure::report(&turn.instance, A::NAME, &error, on_overload);
-    turn.roll_back(actor, cx);
-    Err(error)
+    }
+    Ok(())
 }
 
 impl Turn {
-    fn classify(&mut self, handled: Result<Receipt, CallError>, staged: &Staged) -> Verdict {
-        let receipt = match handled {
-            Ok(receipt) => receipt,
-            Err(error) => return Verdict::Failed(error),
-        };
+    /// Decides how much of the turn is kept, and passes that to the writer. After an error, the writer has nothing of it.
+    fn submit<A: Durable>(
+        &mut self,
+        actor: &A,
+        receipt: Result<Receipt, CallError>,
+    ) -> Result<Submitted, CallError> {
+        // Take this first, or else a failed turn would leave it to the next one.
+        let staged = self.instance.take_staged();
+
+        // A handler can cause a rollback in three ways.
+        // 1. It has failed. No receipt is stored, so the message does not count as handled.
+        let receipt = receipt?;
+
+        // 2. It has declined. Only the receipt is submitted, so that a retry gets the same reply.
         if staged.is_declined {
-            return Verdict::Declined(receipt);
+            self.instance.submit_to_writer(StateChange::Keep, Staged::default(), receipt)?;
+            return Ok(Submitted::Declined);
         }
 
-        // A refused operation, such as `cx.send`, returns no error to the handler. Storing the others would store half a turn.
+        // 3. One of its operations, such as `cx.send`, was refused. Committing the others would store half a turn.
+        // Such an operation returns no error to the handler, so the runtime records the refusal with the held effects.
         if let Some(why) = self.effects.refusal.take() {
-            return Verdict::Failed(CallError::BadMessage(why));
+            return Err(CallError::BadMessage(why));
         }
-        Verdict::Completed(receipt)
+
+        self.submit_changes(actor, staged, receipt)
     }
 
-    /// Passes a completed turn to the writer, which accepts all of it or nothing. It may be too large, for example.
-    fn submit<A: Durable>(
+    /// Passes all of a successful turn to the writer, which may still refuse it, for example as too large.
+    fn submit_changes<A: Durable>(
         &self,
-        actor: &mut A,
-        cx: &Cx<A>,
+        actor: &A,
         mut staged: Staged,
         receipt: Receipt,
-    ) -> Result<(), CallError> {
+    ) -> Result<Submitted, CallError> {
+        // A reminder is delivered again until its delivery is stored, which would repeat the effects. So a turn that handles a
+        // reminder and has effects must be stored even if it has changed nothing.
         staged.has_effects = !self.effects.actions.is_empty();
 
         if staged.clears_state {
             self.instance.submit_deletion(staged, receipt)?;
-            // The commit deletes the stored state, but `actor` still has its old fields.
-            self.restore_committed_state(actor, cx);
-            Ok(())
-        } else if self.may_change {
-            self.instance.submit_state(&*actor, staged, receipt)
-        } else {
-            self.instance.submit_to_writer(StateChange::Keep, staged, receipt)
+            return Ok(Submitted::Deletion);
         }
+
+        if self.may_change {
+            self.instance.submit_state(actor, staged, receipt)?;
+        } else {
+            self.instance.submit_to_writer(StateChange::Keep, staged, receipt)?;
+        }
+        Ok(Submitted::Changes)
     }
 
     /// Lets the effects proceed once the commit is stored.

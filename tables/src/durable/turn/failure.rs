@@ -8,23 +8,23 @@ use crate::state::instance::Instance;
 
 const LOG_TARGET: &str = "starlings_tables::saved::durable::turn";
 
-/// How to report a turn that fails with `Overloaded`.
+/// Whether the sender of a message can retry it. If so, `Overloaded` is only backpressure. If not, the message is lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnOverload {
-    /// The sender can retry, so the failure is only backpressure.
-    CountOnly,
-    /// Nobody retries an ordinary cast or an event, so it is lost.
-    Log,
+pub(super) enum Sender {
+    /// A failure with `Overloaded` is counted but not logged.
+    CanRetry,
+    /// Nobody retries an ordinary cast or an event.
+    CannotRetry,
 }
 
-impl OnOverload {
-    pub(super) const fn for_message(receipt: &Result<Receipt, CallError>) -> Self {
-        if matches!(receipt, Ok(Receipt::Cast)) { Self::Log } else { Self::CountOnly }
+impl Sender {
+    pub(super) const fn of(receipt: &Result<Receipt, CallError>) -> Self {
+        if matches!(receipt, Ok(Receipt::Cast)) { Self::CannotRetry } else { Self::CanRetry }
     }
 }
 
 /// Reports the failure as a problem of the node. If the turn has handled a cast, that cast becomes a dead letter.
-pub(super) fn report(instance: &Instance, actor: &str, error: &CallError, on_overload: OnOverload) {
+pub(super) fn report(instance: &Instance, actor: &str, error: &CallError, sender: Sender) {
     let is_full = *error == CallError::Overloaded;
     let why = if is_full { "too many messages are waiting".to_owned() } else { error.to_string() };
 
@@ -33,7 +33,7 @@ pub(super) fn report(instance: &Instance, actor: &str, error: &CallError, on_ove
         instance.report_lost_cast(method, &why);
     }
 
-    let is_logged = !is_full || on_overload == OnOverload::Log;
+    let is_logged = !is_full || sender == Sender::CannotRetry;
     let node = instance.tables.node();
     let problem = Problem::error("RolledBack", actor, &why).of(&instance.pid);
     report_error!(node, problem, is_logged: is_logged, "a handler of a durable actor was rolled back",
