@@ -2,7 +2,9 @@
 //!
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
-//! The steps of the exit are in [`exit`].
+//!
+//! An actor is `Running`, then `Decided` once its exit reason is fixed, `Lingering` while it waits for its children, and finally
+//! `Exited`. Only the last state refuses bonds. The transitions are in [`exit`].
 
 mod exit;
 mod exit_state;
@@ -64,10 +66,13 @@ struct Lifecycle {
     /// Whether the cleanup after the exit is done.
     is_torn_down: bool,
 
-    // Submodules keep these under the same lock.
+    /// Whether `init` has waited in one of the node's queues, which extends its timeout.
     start_wait: StartWait,
+    /// Signals about links that wait to be sent.
     outgoing: Outlined<Box<Outgoing>>,
+    /// What few actors need, such as callbacks for the exit. It reads as the default value, and is allocated by the first write.
     extras: LazyBox<Extras>,
+    /// The outcome of draining the actor together with its children, once that has ended.
     drained: Option<Drained>,
 }
 
@@ -84,6 +89,7 @@ impl Core {
             extras: LazyBox::default(),
             drained: None,
         };
+        // A supervisor may lend a slot, in which the actor leaves state for its next instance.
         lifecycle.borrow_slot(options);
 
         Self {
