@@ -2,6 +2,7 @@
 
 pub(crate) mod drain;
 mod dropped_runtime;
+mod late_casts;
 pub(crate) mod phases;
 pub(crate) mod request_streams;
 mod schedule;
@@ -245,10 +246,19 @@ impl Node {
         let (supervisors, mut others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
         let supervisors_exited = all_exited(&supervisors);
+        for cell in &supervisors {
+            cell.stop(ExitReason::Shutdown);
+        }
+
+        let mailboxes: Vec<_> = others.iter().filter_map(|cell| self.empty_mailbox(cell)).collect();
+        for emptied in mailboxes {
+            emptied.await;
+        }
+
         for cell in &others {
             cell.core().limit_stop(time_to_stop(cell.core()));
         }
-        for cell in supervisors.iter().chain(&others) {
+        for cell in &others {
             cell.stop(ExitReason::Shutdown);
         }
 

@@ -19,7 +19,7 @@ use crate::actor::context::Cx;
 use crate::actor::events::Info;
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input, StopInput};
+use crate::proto::supervision::{ChildKey, Input, Shutdown, StopInput};
 use crate::reason::ExitReason;
 
 /// The event that tells the supervisor to read its report queue. Each successful start sends its own, and the other
@@ -31,6 +31,8 @@ pub(super) struct Reported;
 pub(super) enum Report {
     /// `Started`, `Ignored` or `StartFailed`.
     Start(ChildKey, Input),
+    /// A child that must stop has handled its last messages.
+    Emptied { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
     /// A child that is being stopped has exited.
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
@@ -45,6 +47,9 @@ impl Supervisor {
         for report in self.reports.take() {
             match report {
                 Report::Start(key, outcome) => self.on_start_report(key, outcome, cx),
+                Report::Emptied { key, pid, shutdown } => {
+                    self.stop_child_now(key, pid, shutdown, cx)
+                }
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),
                 Report::FinishedElsewhere(key) => {

@@ -3,6 +3,7 @@
 mod background;
 mod broadcasts;
 mod chains;
+mod late_casts;
 mod remote;
 mod spawns;
 mod streams;

@@ -91,7 +91,7 @@ impl Node {
             || self.has_standby(&**cell)
     }
 
-    fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    pub(super) fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
         cell.core().supervision.is_exempt_from_drain.load(Ordering::Relaxed)
             || self.is_service(cell)
     }
@@ -199,7 +199,8 @@ impl Node {
         let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
 
-        let is_work_done = self.drain_phase(Phase::Refuse, self.finish_accepted_work()).await;
+        let last_work = self.returning_late_casts(self.finish_accepted_work());
+        let is_work_done = self.drain_phase(Phase::Refuse, last_work).await;
         if is_work_done && !are_tasks_done {
             // The last jobs may have sent messages after the actors were quiet.
             self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
@@ -225,11 +226,11 @@ impl Node {
         self.wait_for_postponed(actors).await;
     }
 
-    /// Lets keyed actors stay for the rest of the accepted work, unless other nodes add to it, which only later phases stop.
+    /// Lets keyed actors and the members of groups stay for the rest of the accepted work, unless other nodes add to it, which only
+    /// later phases stop.
     async fn finish_work_before_moves(&self) {
-        let actors = self.program_actors();
-        let mut handoffs = actors.iter().filter_map(|cell| cell.core().handoff());
-        if !self.nodes().is_empty() && handoffs.any(|handoff| handoff.recipient().kind.is_some()) {
+        if !self.nodes().is_empty() {
+            let actors = self.program_actors();
             first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;
         }
     }

@@ -6,7 +6,7 @@
 //! and `enforce_deadline` in `shutdown.rs` applies the deadline of the whole shutdown.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -78,6 +78,8 @@ pub(in crate::node) struct Progress {
     pub(in crate::node) step: Mutex<&'static str>,
     /// The phase that the deadline has cut off.
     pub(in crate::node) cut_off_phase: OnceLock<&'static str>,
+    /// Whether the drain is so late that it sends casts back to other nodes.
+    pub(super) returns_casts: AtomicBool,
     /// Decides how much of the shutdown time each phase may use.
     pub(in crate::node) schedule: Mutex<Schedule>,
     /// The instant from which the times of `schedule` count.

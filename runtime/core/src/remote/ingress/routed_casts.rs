@@ -14,6 +14,7 @@ impl SessionIngress {
         // Remember that peers send such casts here, so that this node's shutdown sends `Farewell` and waits for those in flight.
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
+            && self.node.accepts_routed_casts(&cell)
             && let Some(verdict) =
                 cell.deliver_returnable(self.source(), ReceiverKey::of_actor(to), cast)
         {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use starlings::prelude::*;
-use starlings_fixtures::{ms, simulate};
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate};
 use tokio::time::sleep;
 
 use super::{Tally, draining};
@@ -22,7 +23,7 @@ impl Member {
         sleep(ms(100)).await;
         self.0.hops.fetch_add(1, SeqCst);
 
-        if hops_left > 1 {
+        if hops_left > 1 && cx.node().is_leaving() {
             let next = MemberMessage::Relay { hops_left: hops_left - 1 };
             cx.node().groups().cast_all::<Self>("members", &next).unwrap();
         }
@@ -39,6 +40,22 @@ fn a_drain_follows_work_through_local_broadcasts() {
         member.relay(30).unwrap();
 
         node.shutdown().await;
+        assert_eq!(tally.hops.load(SeqCst), 30);
+    });
+}
+
+#[test]
+fn a_member_stays_for_its_own_broadcasts_in_a_group_that_spans_nodes() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+        let tally = Arc::<Tally>::default();
+        let member = a.spawn::<Member>(Arc::clone(&tally)).await.unwrap();
+        a.groups().join("members", &member).unwrap();
+        b.groups().join("members", &b.spawn::<Member>(Arc::default()).await.unwrap()).unwrap();
+        sleep(secs(1)).await;
+        member.relay(30).unwrap();
+
+        a.shutdown().await;
         assert_eq!(tally.hops.load(SeqCst), 30);
     });
 }
