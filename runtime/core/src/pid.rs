@@ -17,6 +17,7 @@ use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::drain::following::Following;
 use crate::identity::{Incarnation, NodeId, NodeInstance};
+use crate::node::Node;
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
 use crate::routing::router::Router;
@@ -75,6 +76,12 @@ impl AnyPid {
     #[must_use]
     pub fn is_local(&self) -> bool {
         self.home.is_own()
+    }
+
+    /// Whether the actor is local to `node`, and not to another node in this process.
+    #[inline]
+    pub(crate) fn is_local_to(&self, node: &Node) -> bool {
+        self.home().is_owned_by(node) && self.is_local()
     }
 
     /// The peer that stands for the actor's node, which may be this node.

@@ -51,19 +51,28 @@ pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 pub struct Spawn<A: Actor> {
     /// The node that requests the spawn.
     node: Node,
-    /// The node on which the actor starts. `None` means this node.
-    on: Option<NodeId>,
+    /// Where the actor starts. `None` means this node.
+    destination: Option<Destination<A>>,
     /// The arguments of `init`.
     args: A::Args,
-    /// Encodes `args` for another node. It is set together with `on`, because only a [`Spawnable`] actor has it.
-    encode: Option<EncodeArgs<A>>,
-    /// The serial number of a local parent. It is kept outside `options`, so that a plain spawn need not allocate those.
-    parent: Option<u64>,
+    parent: Option<Parent>,
     /// Allocated by the first write. Until then, it reads as the defaults.
     options: LazyBox<Options>,
 }
 
-type EncodeArgs<A> = fn(<A as Actor>::Args) -> Result<EncodedArgs, SpawnError>;
+/// The node on which an actor starts, and how to encode the actor's arguments for it.
+struct Destination<A: Actor> {
+    node: NodeId,
+    encode: fn(A::Args) -> Result<EncodedArgs, SpawnError>,
+}
+
+/// The actor on whose behalf a spawn is made.
+enum Parent {
+    /// An actor of the node that requests the spawn. Its serial number is cheaper to copy than its pid.
+    Local { serial: u64 },
+    /// An actor of another node, which makes the spawn fail when it starts.
+    Foreign(Box<AnyPid>),
+}
 
 impl<A: Actor> Spawn<A> {
     /// Makes the actor that owns `cx` the parent, to which `linked` and `monitored` apply.
@@ -170,10 +179,10 @@ impl<A: Actor> Spawn<A> {
     pub(crate) fn local(node: Node, args: A::Args) -> Self {
         // Writing the timeout allocates the options, so it is written only if it differs.
         let mut options = LazyBox::<Options>::default();
-        if default_timeout::<A>() != options.timeout {
+        if default_timeout::<A>() != SPAWN_TIMEOUT_DEFAULT {
             options.timeout = default_timeout::<A>();
         }
-        Self { node, on: None, args, encode: None, parent: None, options }
+        Self { node, destination: None, args, parent: None, options }
     }
 
     /// Prepares a spawn on `peer`, which may also be this node.
@@ -181,20 +190,22 @@ impl<A: Actor> Spawn<A> {
     where
         A: Spawnable,
     {
-        // The default options suffice: `default_timeout` differs only for a `Supervisor`, which is not `Spawnable`.
-        let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
-        Self { node, on: Some(peer), args, encode, parent: None, options: LazyBox::default() }
+        let destination = Destination { node: peer, encode: EncodedArgs::of::<A> };
+        Self { destination: Some(destination), ..Self::local(node, args) }
     }
 
-    /// Sets the parent, which may run on any node.
+    /// Like [`Spawn::from`], but takes the parent's pid.
     pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
-        if parent.home().is_owned_by(&self.node) && parent.is_local() {
-            self.parent = Some(parent.serial());
+        self.parent = if parent.is_local_to(&self.node) {
+            Some(Parent::Local { serial: parent.serial() })
         } else {
-            self.parent = None;
-            self.options.parent = Some(parent.clone());
-        }
+            Some(Parent::Foreign(Box::new(parent.clone())))
+        };
         self
+    }
+
+    fn destination_node(&self) -> Option<&NodeId> {
+        self.destination.as_ref().map(|destination| &destination.node)
     }
 
     /// Replaces all options.
@@ -231,6 +242,9 @@ pub(crate) fn default_timeout<A: Actor>() -> Duration {
 
 impl<A: Actor> fmt::Debug for Spawn<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Spawn").field("on", &self.on).field("options", &self.options).finish()
+        f.debug_struct("Spawn")
+            .field("on", &self.destination_node())
+            .field("options", &self.options)
+            .finish()
     }
 }

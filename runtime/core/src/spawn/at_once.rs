@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Options, Spawn};
+use super::{Destination, Options, Spawn};
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::actor::lifecycle::Core;
@@ -26,13 +26,11 @@ impl<A: Actor> Spawn<A> {
     /// [`SpawnError`]: `init` has exceeded its timeout, the node is shutting down, a name is taken, even by an actor that is
     /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
     pub fn start(self) -> Pid<A> {
-        let Self { node, on, args, parent, mut options, .. } = self;
-        let refusal = if let Some(options) = options.if_allocated()
-            && let Err(error) = options.settle_parent(&node, parent)
-        {
+        let Self { node, destination, args, parent, mut options } = self;
+        let refusal = if let Err(error) = options.settle_parent(&node, parent) {
             options.parent = None;
             Some(error)
-        } else if let Some(peer) = on
+        } else if let Some(Destination { node: peer, .. }) = destination
             && peer != *node.name()
         {
             let why = format!("a spawn on another node, here {peer}, must be awaited");

@@ -15,7 +15,7 @@ use tokio::task::coop;
 
 use super::encoded::{EncodedArgs, spawn_encoded_on};
 use super::outcome::{Answer, PendingChild, SpawnReceiver, SpawnReply};
-use super::{Options, Spawn};
+use super::{Destination, Options, Spawn};
 use crate::actor::Actor;
 use crate::actor::cell::ActorCell;
 use crate::diagnostics::awaiting::{Awaited, Callee, Waiting, WakeBy};
@@ -68,16 +68,13 @@ impl<A: Actor> Spawn<A> {
     }
 
     fn begin(self) -> SpawnProgress<A> {
-        let Self { node, on, args, encode, parent, mut options } = self;
-        if let Some(options) = options.if_allocated()
-            && let Err(error) = options.settle_parent(&node, parent)
-        {
+        let Self { node, destination, args, parent, mut options } = self;
+        if let Err(error) = options.settle_parent(&node, parent) {
             return SpawnProgress::InProgress { state: SpawnState::done(Err(error)), cell: None };
         }
 
-        if let Some(peer) = on
+        if let Some(Destination { node: peer, encode }) = destination
             && peer != *node.name()
-            && let Some(encode) = encode
         {
             let state = SpawnState::remote(node, peer, encode(args), options);
             return SpawnProgress::InProgress { state, cell: None };
@@ -207,7 +204,7 @@ impl<A: Actor> IntoFuture for Spawn<A> {
 
     fn into_future(self) -> Spawning<A> {
         Spawning {
-            on: self.on.clone(),
+            on: self.destination_node().cloned(),
             unstarted: Some(self),
             state: SpawnState::Idle,
             cell: None,

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::SPAWN_TIMEOUT_DEFAULT;
 use super::names::SpawnNames;
+use super::{Parent, SPAWN_TIMEOUT_DEFAULT};
 use crate::actor::events::MonitorRef;
 use crate::actor::tasks::Request;
 use crate::diagnostics::awaiting::AwaitedChild;
 use crate::error::SpawnError;
 use crate::hosting::handoff::Handoff;
-use crate::lazy::Unset;
+use crate::lazy::{LazyBox, Unset};
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Restart, Shutdown};
@@ -110,17 +110,8 @@ impl Options {
         self.timeout.saturating_add(ANSWER_TIME)
     }
 
-    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent,
-    /// clears the link and the monitor.
-    pub(super) fn settle_parent(
-        &mut self,
-        node: &Node,
-        serial: Option<u64>,
-    ) -> Result<(), SpawnError> {
-        if let Some(serial) = serial {
-            self.parent = Some(node.own_pid(serial));
-        }
-
+    /// Refuses a parent on another node. If there is no parent, clears the link and the monitor.
+    fn check_parent(&mut self, node: &Node) -> Result<(), SpawnError> {
         let Some(parent) = &self.parent else {
             self.link = false;
             self.monitor = None;
@@ -131,5 +122,24 @@ impl Options {
             return Err(SpawnError::BadArguments(why));
         }
         Ok(())
+    }
+}
+
+impl LazyBox<Options> {
+    /// Takes over the builder's parent when the spawn starts, and checks it.
+    #[inline]
+    pub(super) fn settle_parent(
+        &mut self,
+        node: &Node,
+        parent: Option<Parent>,
+    ) -> Result<(), SpawnError> {
+        match parent {
+            // A spawn without options has no link and no monitor, so it needs no parent.
+            None | Some(Parent::Local { .. }) if !self.is_allocated() => return Ok(()),
+            None => {}
+            Some(Parent::Local { serial }) => self.parent = Some(node.own_pid(serial)),
+            Some(Parent::Foreign(pid)) => self.parent = Some(*pid),
+        }
+        self.check_parent(node)
     }
 }
