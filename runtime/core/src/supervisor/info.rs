@@ -106,9 +106,10 @@ fn info(child: &Child, record: &ChildRecord) -> ChildInfo {
             ChildStatus::Running { .. } => ChildState::Running,
             ChildStatus::Stopping { .. } => ChildState::Stopping,
             ChildStatus::Exited { .. }
-            | ChildStatus::RestartPending
+            | ChildStatus::StartFailed
+            | ChildStatus::StoppingSiblings
             | ChildStatus::Waiting { .. } => ChildState::Restarting,
-            ChildStatus::Stopped => ChildState::Stopped,
+            ChildStatus::Stopped | ChildStatus::StoppedForRestart => ChildState::Stopped,
         },
         pid,
     }

@@ -79,8 +79,8 @@ impl Supervisor {
         let node = cx.node().name();
         let supervisor = self.reports.supervisor();
 
-        let status = self.driver.state.children().get(key).map(|child| &child.status);
-        if !matches!(status, Some(ChildStatus::RestartPending | ChildStatus::Waiting { .. })) {
+        let status = self.driver.state.children().status(key);
+        if !status.is_some_and(ChildStatus::is_delayed) {
             let verb = if *is_restart { "restart" } else { "start" };
             tracing::warn!(%node, %supervisor, child, %error, "child failed to {verb}");
             return record_in_journal(supervisor, "NotStarted", child, error);

@@ -178,8 +178,7 @@ impl Supervisor {
             });
         }
 
-        let is_delayed =
-            matches!(child.status, ChildStatus::RestartPending | ChildStatus::Waiting { .. });
+        let is_delayed = child.status.is_delayed();
         let is_restarting = is_delayed || !inherited.is_empty();
         for reservation in own.iter_mut().chain(inherited) {
             let is_needed = match reservation.address() {

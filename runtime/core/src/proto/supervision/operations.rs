@@ -52,7 +52,7 @@ impl State {
                 if self.begin_stop(key, outbox) {
                     return;
                 }
-                self.mark_stopped(key, outbox);
+                self.end_stop(track, key, outbox);
             } else if let Some(key) = operation.starts.pop_front() {
                 operation.starting = Some(key);
                 // The child may be gone, because a temporary child is removed when its group is stopped.
@@ -76,6 +76,14 @@ impl State {
         self.children.set_status(key, ChildStatus::Stopping { pid: pid.clone() });
         outbox.push(Output::Stop { key, pid, shutdown });
         true
+    }
+
+    /// Records that a child which had to stop is not running.
+    fn end_stop(&mut self, track: TrackKey, key: ChildKey, outbox: &mut Outbox) {
+        self.mark_stopped(key, outbox);
+        if self.tracks.operation(track).is_some_and(|operation| operation.restarts(key)) {
+            self.children.set_status(key, ChildStatus::StoppedForRestart);
+        }
     }
 
     /// Marks a child that has exited or was stopped as `Stopped`, and cancels its delayed restart. A temporary child,
@@ -203,10 +211,12 @@ impl State {
             | Purpose::Terminate(_) => {
                 // During initialization, later children wait for this one only if they are in its restart group.
                 if is_grouped || !matches!(operation.purpose, Purpose::Init) {
-                    operation.starts.clear();
+                    for later in operation.starts.drain(..) {
+                        self.children.set_status(later, ChildStatus::Stopped);
+                    }
                 }
 
-                self.children.set_status(key, ChildStatus::RestartPending);
+                self.children.set_status(key, ChildStatus::StartFailed);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));
                 if let Some(pid) = pending_pid {
@@ -232,7 +242,7 @@ impl State {
         }
 
         let track = self.track_of(key);
-        self.mark_stopped(key, outbox);
+        self.end_stop(track, key, outbox);
         if self.phase.is_shutting_down() {
             return self.continue_shutdown(None, outbox);
         }
@@ -304,7 +314,7 @@ impl State {
             ChildSelector::Id(id) => self.children.by_id(id),
             ChildSelector::Pid(pid) => self.children.by_pid(pid),
             ChildSelector::Found { key, .. } => {
-                let is_stopped = self.children.get(*key)?.status == ChildStatus::Stopped;
+                let is_stopped = self.children.status(*key)?.is_stopped();
                 if is_stopped { None } else { Some(*key) }
             }
         }

@@ -133,9 +133,10 @@ impl State {
         let child = self.children.get(key).ok_or_else(|| ChildError::NotFound(id.to_owned()))?;
         match child.status {
             ChildStatus::Stopped => Ok(key),
-            ChildStatus::RestartPending | ChildStatus::Waiting { .. } => {
-                Err(ChildError::Restarting(child.label()))
-            }
+            ChildStatus::StartFailed
+            | ChildStatus::StoppingSiblings
+            | ChildStatus::StoppedForRestart
+            | ChildStatus::Waiting { .. } => Err(ChildError::Restarting(child.label())),
             ChildStatus::Starting
             | ChildStatus::Running { .. }
             | ChildStatus::Exited { .. }

@@ -45,10 +45,8 @@ impl State {
 
     /// Like [`State::wants`], but regardless of a shutdown and of the child's siblings.
     pub(crate) fn is_wanted(&self, key: ChildKey) -> bool {
-        // A child is briefly `Stopped` while its group is being restarted.
-        self.children
-            .get(key)
-            .is_some_and(|child| child.status != ChildStatus::Stopped || self.is_busy(key))
+        // The operation in progress may start a stopped child.
+        self.children.get(key).is_some_and(|child| !child.status.is_stopped() || self.is_busy(key))
     }
 
     /// Whether an operation is in progress on the child or its restart group.
@@ -90,7 +88,7 @@ impl State {
     /// Treats a child that waits to start as if it had finished here.
     pub(super) fn finish_standby(&mut self, key: ChildKey, outbox: &mut Outbox) {
         let Some(child) = self.children.get_mut(key) else { return };
-        if matches!(child.status, ChildStatus::RestartPending | ChildStatus::Waiting { .. }) {
+        if child.status.is_delayed() {
             child.standby_attempts = None;
             self.finish_child(key, outbox);
         }

@@ -93,6 +93,12 @@ impl Operation {
     pub(super) fn new(purpose: Purpose) -> Self {
         Self { purpose, stops: Vec::new(), starts: VecDeque::new(), starting: None }
     }
+
+    /// Whether a child that this operation stops is started again, at once or after a delay.
+    pub(super) fn restarts(&self, key: ChildKey) -> bool {
+        // Keys increase in start order.
+        matches!(self.purpose, Purpose::Delay(..)) || self.starts.binary_search(&key).is_ok()
+    }
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -113,7 +113,9 @@ impl<'a> World<'a> {
                 other @ (ChildStatus::Starting
                 | ChildStatus::Exited { .. }
                 | ChildStatus::Stopping { .. }
-                | ChildStatus::RestartPending) => {
+                | ChildStatus::StartFailed
+                | ChildStatus::StoppingSiblings
+                | ChildStatus::StoppedForRestart) => {
                     panic!("{other:?} and nothing under way\n{:?}\n{}", self.setup, self.log)
                 }
             };
