@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
-use crate::actor::lifecycle::{Core, Linger};
+use crate::actor::lifecycle::{Core, Linger, Stage};
 use crate::links::signal::Signal;
 use crate::node::Node;
 use crate::node::shutdown::SHUTDOWN_GRACE;
@@ -71,7 +71,8 @@ impl Node {
         cell.close_mailbox();
         let exiting = self.signal_children(core.pid(), children.local, &reason);
         // A child that can still run may be waiting for the answer to a call.
-        if !children.nodes.is_empty() || exiting.iter().any(|child| !child.core().is_exit_decided())
+        if !children.nodes.is_empty()
+            || exiting.iter().any(|child| child.core().stage() == Stage::Running)
         {
             self.release_callers(core);
         }
@@ -239,7 +240,7 @@ impl Node {
         let exited = self.timeout_from_now(time, child.when_exited());
         self.run(async move {
             let core = cell.core();
-            if exited.await.is_none() && !core.is_exit_decided() {
+            if exited.await.is_none() && core.stage() == Stage::Running {
                 let (pid, kind) = (core.pid(), core.type_name());
                 tracing::warn!(target: LOG_TARGET, node = %pid.node(), %pid, kind, "killing a child that did not stop within its `shutdown` time after its supervisor was gone");
                 core.kill(ExitReason::Killed);
@@ -275,7 +276,7 @@ impl Node {
         if self.timeout_from_now(time, &mut exited).await.is_some() {
             return;
         }
-        if core.has_stopped() {
+        if core.stage() >= Stage::Lingering {
             let _ = exited.await;
             return;
         }

@@ -2,15 +2,13 @@
 //!
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
-//!
-//! An actor is `Running`, then `Decided` once its exit reason is fixed, `Lingering` while it waits for its children, and finally
-//! `Exited`. Only the last state refuses bonds. The transitions are in [`exit`].
 
 mod exit;
 mod exit_state;
 mod extras;
 mod family;
 mod hosting;
+mod milestones;
 mod outgoing_signals;
 mod start;
 mod supervision;
@@ -21,13 +19,14 @@ use std::fmt;
 pub(crate) use exit::{ExitCleanup, ExitTiming, Linger};
 use exit_state::ExitState;
 use extras::Extras;
+pub(super) use milestones::Milestone;
+use milestones::Milestones;
 use outgoing_signals::Outgoing;
 use parking_lot::Mutex;
 pub(crate) use start::StartWait;
 use supervision::Supervision;
 use waiters::{ExitWaiter, NotifyAt};
 
-use crate::actor::group_notice::GroupNotice;
 use crate::drain::unit::Drained;
 use crate::lazy::{LazyBox, Outlined};
 use crate::pid::AnyPid;
@@ -47,58 +46,66 @@ pub(crate) struct Core {
     /// Who stops, restarts and drains the actor.
     pub(crate) supervision: Supervision,
 
-    /// Whether the actor's start has succeeded.
-    start: start::Start,
-    /// Tracks when to tell the actor's process groups that it has stopped taking messages.
-    pub(super) group_notice: GroupNotice,
+    /// Events that others check without taking the lock, such as the success of the actor's start.
+    pub(super) milestones: Milestones,
     lifecycle: Mutex<Lifecycle>,
+}
+
+/// How far an actor's exit has come. An actor may skip stages, but never goes back. The transitions are in [`exit`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    Running,
+    /// The exit reason is fixed, but the actor's code or its tasks may still run.
+    Decided,
+    /// The actor's code and tasks have ended, and it waits for its children.
+    Lingering,
+    /// New bonds and names are refused.
+    Exited,
+    /// The node has freed the actor's names, and has notified its bonds.
+    TornDown,
 }
 
 /// The state under an actor's lock.
 struct Lifecycle {
-    /// Aborts the actor's task or thread. A kill takes it.
-    kill: Option<KillSwitch>,
+    /// The actor's [`Stage`] and its exit reason.
+    exit_state: ExitState,
+    /// Aborts the actor's task or thread.
+    kill_switch: Option<KillSwitch>,
+
     /// Allocated with the first bond, because most actors have none. `Outlined` is an `Option` that compiles to less code.
     bonds: Outlined<Box<Bonds>>,
+    /// Signals about links that wait to be sent.
+    outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node.
-    is_listed: bool,
-    exit_state: ExitState,
-    /// Whether the cleanup after the exit is done.
-    is_torn_down: bool,
+    is_registered: bool,
 
     /// Whether `init` has waited in one of the node's queues, which extends its timeout.
     start_wait: StartWait,
-    /// Signals about links that wait to be sent.
-    outgoing: Outlined<Box<Outgoing>>,
-    /// What few actors need, such as callbacks for the exit. It reads as the default value, and is allocated by the first write.
-    extras: LazyBox<Extras>,
     /// The outcome of draining the actor together with its children, once that has ended.
     drained: Option<Drained>,
+    /// What few actors need, such as callbacks for the exit. It reads as the default value, and is allocated by the first write.
+    extras: LazyBox<Extras>,
 }
 
 impl Core {
     pub(crate) fn new(pid: AnyPid, type_name: fn() -> &'static str, options: &Options) -> Self {
-        let mut lifecycle = Lifecycle {
-            kill: None,
+        let lifecycle = Lifecycle {
+            exit_state: ExitState::RUNNING,
+            kill_switch: None,
             bonds: Outlined::NONE,
-            is_listed: false,
-            exit_state: ExitState::Running,
-            is_torn_down: false,
-            start_wait: StartWait::None,
             outgoing: Outlined::NONE,
-            extras: LazyBox::default(),
+            is_registered: false,
+            start_wait: StartWait::None,
             drained: None,
+            extras: Extras::for_spawn(options),
         };
-        // A supervisor may lend a slot, in which the actor leaves state for its next instance.
-        lifecycle.borrow_slot(options);
 
         Self {
             pid,
             type_name,
-            supervision: Supervision::new(options),
-            group_notice: GroupNotice::default(),
-            start: start::Start::default(),
             parent: options.linked_parent().cloned(),
+            supervision: Supervision::new(options),
+            milestones: Milestones::default(),
             lifecycle: Mutex::new(lifecycle),
         }
     }
@@ -122,17 +129,21 @@ impl Core {
         self.parent.as_ref()
     }
 
+    pub(crate) fn stage(&self) -> Stage {
+        self.lifecycle.lock().exit_state.stage()
+    }
+
     /// Stores the switch with which a kill aborts the actor's task or thread.
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {
         let mut lifecycle = self.lifecycle.lock();
-        match lifecycle.exit_state {
-            ExitState::Running => lifecycle.kill = Some(switch),
+        match lifecycle.exit_state.stage() {
+            Stage::Running => lifecycle.kill_switch = Some(switch),
             // A kill that arrived before the switch was set could only record its reason, so it is carried out here.
-            ExitState::Decided(_) => {
+            Stage::Decided => {
                 drop(lifecycle);
                 switch.kill();
             }
-            ExitState::Lingering { .. } | ExitState::Exited(_) => {}
+            Stage::Lingering | Stage::Exited | Stage::TornDown => {}
         }
     }
 
@@ -164,7 +175,7 @@ impl Core {
             return None;
         }
 
-        lifecycle.is_listed = true;
+        lifecycle.is_registered = true;
         Some(register())
     }
 }

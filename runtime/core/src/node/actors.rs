@@ -254,7 +254,7 @@ impl Node {
 
         let unhandled = cell.close_mailbox();
         report_discarded(cell, unhandled, &end.reason);
-        if end.is_listed {
+        if end.is_registered {
             self.0.names.forget(pid.serial());
             self.unsubscribe_nodes(pid.serial());
         }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::actor::cell::AnyCell;
-use crate::actor::lifecycle::Core;
+use crate::actor::lifecycle::{Core, Stage};
 use crate::drain::quiescence::{Members, busy_types};
 use crate::ordered::OrdMap;
 use crate::proto::stop::Input;
@@ -270,13 +270,13 @@ impl Node {
         while let Some((time, mut group)) = by_time.pop_first() {
             let time_left = time.saturating_sub(began.elapsed());
             if self.timeout(time_left, all_exited(&group)).await.is_none() {
-                group.retain(|cell| !cell.core().has_stopped());
+                group.retain(|cell| cell.core().stage() < Stage::Lingering);
                 self.kill_all(group).await;
             }
         }
 
         // The children of an actor that has stopped have their own times.
-        others.retain(|cell| cell.core().has_stopped());
+        others.retain(|cell| cell.core().stage() >= Stage::Lingering);
         all_exited(&others).await;
         supervisors_exited.await;
     }

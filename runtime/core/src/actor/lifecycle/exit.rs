@@ -17,10 +17,10 @@
 //! Exited ◄────────────────────────────────────────────────┘
 //!    │  mark_torn_down: the node has done the ExitCleanup
 //!    ▼
-//! Exited and torn down
+//! TornDown
 //! ```
 
-use super::{Core, ExitState, ExitWaiter, NotifyAt};
+use super::{Core, ExitWaiter, NotifyAt, Stage};
 use crate::proto::links::{Children, ExitNotifications};
 use crate::reason::ExitReason;
 
@@ -50,8 +50,8 @@ impl Core {
             return;
         }
 
-        lifecycle.exit_state.decide(reason);
-        let switch = lifecycle.kill.take();
+        lifecycle.exit_state.advance(Stage::Decided, reason);
+        let switch = lifecycle.kill_switch.take();
 
         // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
         drop(lifecycle);
@@ -60,7 +60,7 @@ impl Core {
         }
     }
 
-    /// Begins the exit of an actor whose own code has ended. If it can exit at once, its state stays as it is until `mark_exited`.
+    /// Begins the exit of an actor whose own code has ended. If it can exit at once, its stage stays as it is until `mark_exited`.
     pub(crate) fn begin_exit(&self, reason: &ExitReason) -> ExitTiming {
         let mut lifecycle = self.lifecycle.lock();
         let has_tasks = lifecycle.extras.stopping_tasks.is_some();
@@ -71,7 +71,7 @@ impl Core {
 
         // Fix the reason, so that a signal which arrives during the delay cannot change it.
         if lifecycle.exit_state.is_running() {
-            lifecycle.exit_state.decide(reason.clone());
+            lifecycle.exit_state.advance(Stage::Decided, reason.clone());
         }
         ExitTiming::Delayed
     }
@@ -79,10 +79,10 @@ impl Core {
     /// Continues a delayed exit once the tasks have ended. Returns `None` if there are no children to wait for.
     pub(crate) fn begin_lingering(&self) -> Option<Linger> {
         let mut lifecycle = self.lifecycle.lock();
-        // `begin_exit` has left every delayed exit in this state.
-        let ExitState::Decided(reason) = &lifecycle.exit_state else { return None };
+        // `begin_exit` has left every delayed exit in this stage.
+        let reason = lifecycle.exit_state.reason_if_in(Stage::Decided)?;
         // From here on the reason may go to other nodes, so its text is truncated to fit in a frame.
-        let reason = reason.to_reason().bounded();
+        let reason = reason.clone().bounded();
 
         lifecycle.refuse_new_children();
         let children = lifecycle.take_children();
@@ -90,7 +90,7 @@ impl Core {
             return None;
         }
 
-        lifecycle.exit_state.linger(reason.clone());
+        lifecycle.exit_state.advance(Stage::Lingering, reason.clone());
         Some(Linger { reason, children })
     }
 
@@ -102,16 +102,21 @@ impl Core {
         }
 
         let reason = match lifecycle.exit_state.reason() {
-            Some(earlier) => earlier.to_reason(),
+            Some(earlier) => earlier.clone(),
             None => reason,
         };
         let reason = reason.bounded();
-        lifecycle.exit_state.finish(reason.clone());
+        lifecycle.exit_state.advance(Stage::Exited, reason.clone());
 
         // The node's services, such as the registry, are the first waiters to learn of the exit.
         let services = lifecycle.take_waiters(NotifyAt::Exited);
         let notifications = lifecycle.bonds.take().map(|mut bonds| bonds.take_all());
-        Some(ExitCleanup { reason, notifications, is_listed: lifecycle.is_listed, services })
+        Some(ExitCleanup {
+            reason,
+            notifications,
+            is_registered: lifecycle.is_registered,
+            services,
+        })
     }
 
     /// The fast path that replaces all the steps above, for an actor that needs no cleanup.
@@ -123,10 +128,10 @@ impl Core {
         let is_plain = lifecycle.exit_state.is_running()
             && self.parent.is_none()
             && lifecycle.bonds.is_none()
-            && !lifecycle.is_listed
+            && !lifecycle.is_registered
             && !lifecycle.may_have_tasks_or_waiters();
         if is_plain {
-            lifecycle.exit_state.finish(ExitReason::Normal);
+            lifecycle.exit_state.advance(Stage::Exited, ExitReason::Normal);
         }
         is_plain
     }
@@ -134,22 +139,9 @@ impl Core {
 
 /// How far the exit has come.
 impl Core {
-    /// Whether the state is `Decided` or later: the actor's code has ended, or will end at its next await point.
-    pub(crate) fn is_exit_decided(&self) -> bool {
-        !self.lifecycle.lock().exit_state.is_running()
-    }
-
-    /// Whether the state is `Lingering` or later: the actor's code and its tasks have ended.
-    pub(crate) fn has_stopped(&self) -> bool {
-        self.lifecycle.lock().exit_state.has_stopped()
-    }
-
     /// The exit reason of an actor that is only waiting for its children.
     pub(crate) fn lingering_reason(&self) -> Option<ExitReason> {
-        match &self.lifecycle.lock().exit_state {
-            ExitState::Lingering { reason, .. } => Some(reason.to_reason()),
-            ExitState::Running | ExitState::Decided(_) | ExitState::Exited(_) => None,
-        }
+        self.lifecycle.lock().exit_state.reason_if_in(Stage::Lingering).cloned()
     }
 
     pub(crate) fn has_exited(&self) -> bool {
@@ -169,7 +161,7 @@ pub(crate) struct ExitCleanup {
     pub(crate) notifications: Option<ExitNotifications>,
     /// Whether the actor may have a name or a subscription to node events. If not, the exit can skip removing them,
     /// which takes locks that all actors share.
-    pub(crate) is_listed: bool,
+    pub(crate) is_registered: bool,
     /// The node's services that wait for this exit.
     services: Vec<ExitWaiter>,
 }

@@ -1,73 +1,62 @@
 //! How far an actor's exit has come, and its reason. The state only moves forward, and keeps its first reason.
 
+use super::Stage;
 use crate::lazy::SmallReason;
 use crate::reason::ExitReason;
 
-/// The stages of an [exit](super::exit), in order. A `SmallReason` is a compact `ExitReason`.
-pub(super) enum ExitState {
-    Running,
-    /// The reason is fixed. Either the actor was killed and runs until its next await point, or its code has ended and its
-    /// tasks may still run.
-    Decided(SmallReason),
-    /// The actor has stopped, and is waiting for its [children](crate::actor::child_exits).
-    Lingering {
-        reason: SmallReason,
-        /// Set by `Core::release_callers`, which fails the actor's unanswered calls ahead of its exit. A child may be one
-        /// of the callers, and the two would otherwise wait for each other.
-        has_released_callers: bool,
-    },
-    /// New bonds and names are refused.
-    Exited(SmallReason),
+pub(super) struct ExitState {
+    stage: Stage,
+    /// Set in every stage but `Running`. A `SmallReason` is a compact `ExitReason`.
+    reason: Option<SmallReason>,
+    /// Set by `Core::release_callers`, which fails the unanswered calls of a lingering actor ahead of its exit. A child may
+    /// be one of the callers, and the two would otherwise wait for each other.
+    pub(super) has_released_callers: bool,
 }
 
 impl ExitState {
-    /// Fixes the exit reason of a running actor.
+    pub(super) const RUNNING: Self =
+        Self { stage: Stage::Running, reason: None, has_released_callers: false };
+
     #[inline]
-    pub(super) fn decide(&mut self, reason: ExitReason) {
-        debug_assert!(self.is_running(), "an exit keeps its first reason");
-        *self = Self::Decided(reason.into());
+    pub(super) fn advance(&mut self, stage: Stage, reason: ExitReason) {
+        debug_assert!(stage > self.stage, "an exit only moves forward");
+        self.stage = stage;
+        self.reason = Some(reason.into());
     }
 
     #[inline]
-    pub(super) fn linger(&mut self, reason: ExitReason) {
-        *self = Self::Lingering { reason: reason.into(), has_released_callers: false };
+    pub(super) fn mark_torn_down(&mut self) {
+        debug_assert_eq!(self.stage, Stage::Exited);
+        self.stage = Stage::TornDown;
     }
 
     #[inline]
-    pub(super) fn finish(&mut self, reason: ExitReason) {
-        *self = Self::Exited(reason.into());
+    pub(super) fn stage(&self) -> Stage {
+        self.stage
     }
 
     #[inline]
     pub(super) fn is_running(&self) -> bool {
-        matches!(self, Self::Running)
-    }
-
-    #[inline]
-    pub(super) fn has_stopped(&self) -> bool {
-        matches!(self, Self::Lingering { .. } | Self::Exited(_))
+        self.stage == Stage::Running
     }
 
     #[inline]
     pub(super) fn has_exited(&self) -> bool {
-        matches!(self, Self::Exited(_))
+        self.stage >= Stage::Exited
     }
 
     /// The exit reason, once it is decided.
     #[inline]
-    pub(super) fn reason(&self) -> Option<&SmallReason> {
-        match self {
-            Self::Running => None,
-            Self::Decided(reason) | Self::Lingering { reason, .. } | Self::Exited(reason) => {
-                Some(reason)
-            }
-        }
+    pub(super) fn reason(&self) -> Option<&ExitReason> {
+        self.reason.as_deref()
+    }
+
+    /// The exit reason, if the actor is in exactly this stage.
+    pub(super) fn reason_if_in(&self, stage: Stage) -> Option<&ExitReason> {
+        if self.stage == stage { self.reason() } else { None }
     }
 
     pub(super) fn reason_if_exited(&self) -> Option<&ExitReason> {
-        match self {
-            Self::Exited(reason) => Some(reason),
-            Self::Running | Self::Decided(_) | Self::Lingering { .. } => None,
-        }
+        if self.has_exited() { self.reason() } else { None }
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::{Core, ExitWaiter, Lifecycle};
 use crate::actor::tasks::TasksStopped;
 use crate::hosting::handoff::{BusyCount, Handoff};
-use crate::lazy::Unset;
+use crate::lazy::{LazyBox, Unset};
 use crate::spawn::Options;
 use crate::supervisor::restart_state::LentSlot;
 
@@ -40,15 +40,19 @@ impl Unset for Extras {
     };
 }
 
-impl Lifecycle {
+impl Extras {
     /// Keeps the slot that a supervisor may lend, in which the actor leaves state for its next instance.
     #[inline]
-    pub(super) fn borrow_slot(&mut self, options: &Options) {
+    pub(super) fn for_spawn(options: &Options) -> LazyBox<Self> {
+        let mut extras = LazyBox::<Self>::default();
         if let Some(slot) = &options.slot {
-            self.extras.get_or_allocate().slot = Some(slot.clone());
+            extras.get_or_allocate().slot = Some(slot.clone());
         }
+        extras
     }
+}
 
+impl Lifecycle {
     /// Tasks and exit waiters are recorded in `extras`, so an actor that has never allocated `extras` has none.
     #[inline]
     pub(super) fn may_have_tasks_or_waiters(&self) -> bool {

@@ -1,16 +1,7 @@
 //! Whether an actor's start has succeeded, waiting until that is decided, and when its timeout restarts.
 
-use std::sync::atomic::{AtomicU8, Ordering};
-
-use super::{Core, NotifyAt};
+use super::{Core, Milestone, NotifyAt};
 use crate::reason::ExitReason;
-
-/// Two bits that are never cleared. They spare a start that nobody awaits from taking a lock.
-#[derive(Debug, Default)]
-pub(super) struct Start(AtomicU8);
-
-const HAS_SUCCEEDED: u8 = 1;
-const IS_AWAITED: u8 = 2;
 
 /// Whether `init` is waiting in one of the node's queues. If so, its timeout starts again when it expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,13 +29,13 @@ impl Core {
     }
 
     pub(crate) fn has_started(&self) -> bool {
-        self.start.0.load(Ordering::Acquire) & HAS_SUCCEEDED != 0
+        self.milestones.has(Milestone::Started)
     }
 
     /// Records that the start has succeeded.
     pub(crate) fn note_started(&self) {
-        let before = self.start.0.fetch_or(HAS_SUCCEEDED, Ordering::AcqRel);
-        if before & IS_AWAITED != 0 {
+        let before = self.milestones.record(Milestone::Started);
+        if before.has(Milestone::StartAwaited) {
             let waiters = self.lifecycle.lock().take_waiters(NotifyAt::Started);
             for waiter in waiters {
                 (waiter.notify)(&ExitReason::Normal);
@@ -60,8 +51,8 @@ impl Core {
 
         // The waiter is added first, so either the actor finds it, or this task sees the start.
         let ended = self.when(NotifyAt::Started);
-        let before = self.start.0.fetch_or(IS_AWAITED, Ordering::AcqRel);
-        if before & HAS_SUCCEEDED == 0 {
+        let before = self.milestones.record(Milestone::StartAwaited);
+        if !before.has(Milestone::Started) {
             let _ = ended.await;
         }
         self.has_started()

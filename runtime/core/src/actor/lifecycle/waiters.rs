@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{Core, ExitState, Extras, Lifecycle};
+use super::{Core, Extras, Lifecycle, Stage};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
 
@@ -57,21 +57,19 @@ impl Core {
     /// Adds a waiter, or calls it at once if its moment has passed.
     fn wait(&self, waiter: ExitWaiter) {
         let mut lifecycle = self.lifecycle.lock();
-        let reason = match &lifecycle.exit_state {
-            ExitState::Exited(reason) if lifecycle.is_torn_down => reason.to_reason(),
-            ExitState::Lingering { reason, has_released_callers: true }
-                if waiter.at == NotifyAt::Unanswerable =>
-            {
-                reason.to_reason()
-            }
-            ExitState::Running
-            | ExitState::Decided(_)
-            | ExitState::Lingering { .. }
-            | ExitState::Exited(_) => return lifecycle.add_waiter(waiter),
+        let exit = &lifecycle.exit_state;
+        let has_passed = match exit.stage() {
+            Stage::TornDown => true,
+            Stage::Lingering => exit.has_released_callers && waiter.at == NotifyAt::Unanswerable,
+            Stage::Running | Stage::Decided | Stage::Exited => false,
         };
 
-        drop(lifecycle);
-        (waiter.notify)(&reason);
+        if has_passed && let Some(reason) = exit.reason().cloned() {
+            drop(lifecycle);
+            (waiter.notify)(&reason);
+        } else {
+            lifecycle.add_waiter(waiter);
+        }
     }
 
     /// Calls `act` when the actor has exited, before the exit is reported to others, or immediately if it has already
@@ -147,16 +145,13 @@ impl Core {
     /// done so before.
     pub(crate) fn release_callers(&self) -> bool {
         let mut lifecycle = self.lifecycle.lock();
-        let ExitState::Lingering { reason, has_released_callers } = &mut lifecycle.exit_state
-        else {
-            return false;
-        };
-        if *has_released_callers {
+        let exit = &mut lifecycle.exit_state;
+        if exit.has_released_callers {
             return false;
         }
+        let Some(reason) = exit.reason_if_in(Stage::Lingering).cloned() else { return false };
 
-        *has_released_callers = true;
-        let reason = reason.to_reason();
+        exit.has_released_callers = true;
         let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
         drop(lifecycle);
 
@@ -170,7 +165,7 @@ impl Core {
     pub(crate) fn mark_torn_down(&self, reason: &ExitReason) {
         let waiters = {
             let mut lifecycle = self.lifecycle.lock();
-            lifecycle.is_torn_down = true;
+            lifecycle.exit_state.mark_torn_down();
             let Some(extras) = lifecycle.extras.if_allocated() else { return };
             std::mem::take(&mut extras.exit_waiters)
         };

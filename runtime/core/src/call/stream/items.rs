@@ -20,6 +20,7 @@ use super::{End, ItemStream, Rest, StreamError};
 use crate::actor::Actor;
 use crate::actor::cell::AnyCell;
 use crate::actor::context::Cx;
+use crate::actor::lifecycle::Stage;
 use crate::call::reply::{Encode, Reply};
 use crate::codec;
 use crate::codec::envelope::Envelope;
@@ -283,7 +284,7 @@ impl Ending {
 
     fn end_unfinished(&self) {
         let is_terminating = self.actor.activity().is_some_and(Activity::is_terminating);
-        if is_terminating || self.actor.core().is_exit_decided() {
+        if is_terminating || self.actor.core().stage() >= Stage::Decided {
             return self.end_at_exit();
         }
         if self.was_full.load(Ordering::Relaxed) {

@@ -1,0 +1,42 @@
+//! The events in an actor's life that are recorded without its lock. They may happen in any order, and are never undone.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+#[derive(Clone, Copy)]
+pub(crate) enum Milestone {
+    /// The actor's start has succeeded.
+    Started = 1,
+    /// Somebody waits for the start. A start that nobody awaits need not take the lock.
+    StartAwaited = 1 << 1,
+    /// The actor has joined a process group.
+    JoinedGroup = 1 << 2,
+    /// The actor takes no more messages.
+    Closing = 1 << 3,
+}
+
+#[derive(Default)]
+pub(crate) struct Milestones(AtomicU8);
+
+/// The milestones that an actor had reached at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct Reached(u8);
+
+impl Milestones {
+    #[inline]
+    pub(crate) fn has(&self, milestone: Milestone) -> bool {
+        Reached(self.0.load(Ordering::Acquire)).has(milestone)
+    }
+
+    /// Records a milestone, and returns those that were reached before it.
+    #[inline]
+    pub(crate) fn record(&self, milestone: Milestone) -> Reached {
+        Reached(self.0.fetch_or(milestone as u8, Ordering::AcqRel))
+    }
+}
+
+impl Reached {
+    #[inline]
+    pub(crate) fn has(self, milestone: Milestone) -> bool {
+        self.0 & milestone as u8 != 0
+    }
+}
