@@ -27,7 +27,7 @@ pub use forward::Forwardable;
 use pending::Pending;
 pub use pending::PendingCall;
 use remote::send_remote;
-use request::Request;
+use request::LocalRequest;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tracking::{CallRole, CalledMethod, Tracking};
@@ -39,7 +39,7 @@ use crate::error::CallError;
 use crate::hosting::effects::{holds_effects, refuse_message};
 use crate::message::erased::Typed;
 use crate::node::timers::Deadline;
-use crate::pid::{Locality, Pid};
+use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::carrier::LaneKey;
 use reply::{LocalCaller, Reply};
 
@@ -56,18 +56,33 @@ pub(crate) type Answer<R> = Result<R, Failed>;
 #[must_use = "a call does nothing until it is awaited or sent"]
 pub struct Call<A: Actor, R> {
     message: A::Message,
-    pid: Pid<A>,
-    /// Receives the answer of a local callee. `None` if the callee is remote.
-    answer: Option<oneshot::Receiver<Answer<R>>>,
-    /// Lets a local handler ask its [`Reply`] how long the caller will wait. The deadline is written here when the call is sent.
-    /// `None` if the callee is remote, or if its handler just returns the answer and so never sees the `Reply`.
-    caller: Option<Arc<LocalCaller>>,
-    /// Decodes the answer of a remote callee.
-    decode: DecodeReply<R>,
+    target: Target<A, R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
     /// Whether the outcome is final, or the caller retries after `NoProc`. See `retried_after_no_proc`.
     role: CallRole,
+}
+
+/// Where a call goes, and how its answer comes back.
+enum Target<A: Actor, R> {
+    /// The message goes into a mailbox on this node, and its [`Reply`] sends the answer through a channel.
+    Local {
+        cell: Arc<ActorCell<A>>,
+        answer: oneshot::Receiver<Answer<R>>,
+        /// Tells the `Reply` how long the caller will wait. `None` if the handler never sees the `Reply`, and so cannot ask.
+        caller: Option<Arc<LocalCaller>>,
+    },
+    /// The message and the answer are encoded, and travel between nodes.
+    Remote { pid: AnyPid, decode: DecodeReply<R> },
+}
+
+impl<A: Actor, R> Target<A, R> {
+    fn pid(&self) -> &AnyPid {
+        match self {
+            Self::Local { cell, .. } => cell.core().pid(),
+            Self::Remote { pid, .. } => pid,
+        }
+    }
 }
 
 /// How the caller sends a call. Only an awaited call is checked for being an actor's call to itself.
@@ -86,9 +101,18 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         decode: DecodeReply<R>,
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> Self {
-        let Request { message, answer, caller } = request::build(pid, make);
-        let pid = pid.clone();
-        Self { message, pid, answer, caller, decode, timeout: None, role: CallRole::Final }
+        let (message, target) = match pid.locality() {
+            Locality::Local(cell) => {
+                let LocalRequest { message, answer, caller } = LocalRequest::<A, R>::new(make);
+                (message, Target::Local { cell: Arc::clone(cell), answer, caller })
+            }
+            Locality::Remote(pid) => {
+                // The callee's node creates the real `Reply` when it decodes the message.
+                let message = make(Reply::nowhere());
+                (message, Target::Remote { pid: pid.clone(), decode })
+            }
+        };
+        Self { message, target, timeout: None, role: CallRole::Final }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
@@ -133,31 +157,28 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[inline]
     fn send_until(self, deadline: Deadline, sent_by: SentBy) -> PendingCall<R> {
         let timeout = self.time_limit();
-        let Self { message, pid, answer, caller, decode, role, .. } = self;
+        let Self { message, target, role, .. } = self;
 
         // The handler of a durable actor holds back its messages until its state is stored. A call cannot be held back, so
         // it is refused.
         if holds_effects() {
             let tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
-            return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
+            return PendingCall::unsent(target.pid(), refuse_message(), deadline, tracking);
         }
 
-        match pid.into_locality() {
-            Locality::Local(cell) => {
-                let Some(answer) = answer else {
-                    unreachable!("`new` gives every local call a receiver")
-                };
+        match target {
+            Target::Local { cell, answer, caller } => {
                 let is_awaited = sent_by == SentBy::Await;
                 let tracking = Tracking::local(&cell, &message, role, is_awaited);
                 send_local(cell, message, answer, caller, deadline, tracking)
             }
-            Locality::Remote(any) => {
+            Target::Remote { pid, decode } => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
                 let message = Typed::<A>::new(message);
                 let lane = LaneKey::of_sender();
-                match send_remote(&any, lane, &message, decode, timeout, &mut tracking) {
+                match send_remote(&pid, lane, &message, decode, timeout, &mut tracking) {
                     Ok(state) => PendingCall { state, deadline, detach: None, tracking },
-                    Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
+                    Err(error) => PendingCall::unsent(&pid, error, deadline, tracking),
                 }
             }
         }
@@ -204,7 +225,7 @@ fn send_local<A: Actor, R>(
 
 impl<A: Actor, R> fmt::Debug for Call<A, R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Call").field("pid", &self.pid).finish_non_exhaustive()
+        f.debug_struct("Call").field("pid", self.target.pid()).finish_non_exhaustive()
     }
 }
 

@@ -292,10 +292,6 @@ impl<A: Actor> Pid<A> {
         &self.extras.0
     }
 
-    pub(crate) fn into_locality(self) -> Locality<A> {
-        self.extras.0
-    }
-
     /// The same pid without its type.
     #[must_use]
     pub fn any(&self) -> &AnyPid {

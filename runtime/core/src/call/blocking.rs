@@ -19,7 +19,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[doc(alias("block_on", "blocking"))]
     #[track_caller]
     pub fn wait(self) -> Result<R, CallError> {
-        match self.pid.any().home().owner() {
+        match self.target.pid().home().owner() {
             Some(node) => node.platform().runtime().block_on(async { self.await }),
             // The pid is not bound to a node, so the call fails at once.
             None => Err(self.send().failed().unwrap_or(CallError::NoProc)),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Call, Failed, Pending, PendingCall};
+use super::{Call, Failed, Pending, PendingCall, Target};
 use crate::actor::Actor;
 use crate::call::reply::Reply;
 use crate::error::CallError;
@@ -57,8 +57,11 @@ impl<A: Actor, R: Send + 'static> Forwardable<A, R> for Call<A, R> {
             self.timeout = reply.time_left();
         }
 
-        let caller = self.caller.clone();
-        let node = self.pid.any().home().owner();
+        let caller = match &self.target {
+            Target::Local { caller, .. } => caller.clone(),
+            Target::Remote { .. } => None,
+        };
+        let node = self.target.pid().home().owner();
         let mut pending = self.send();
         let Some(node) = node else {
             // The pid is not bound to a node, so the call has already failed.
