@@ -4,10 +4,12 @@
 //! router binds to the current instance, and sends casts straight to it. While there is none, it queues them, and a
 //! background task, the [driver](super::driver), finds the next instance and sends them in order.
 //!
-//! Two rules keep each sender's casts in order:
-//! - While the driver is at work, a new cast joins the queue, even if an instance is known.
-//! - The router binds to a new instance only when it is *settled*: all earlier casts are known to be in a mailbox. Another node
-//!   sends back the casts that reach an exited instance, and a later cast must not overtake those.
+//! If a sender sends A and then B, B must not overtake A. There are three ways in which A can be delayed, and a rule for each:
+//! 1. A is in the queue. So while the driver is at work, B joins the queue too, even if an instance is known.
+//! 2. A is a cast on its way to another node, which sends it back if the instance has exited. So the router binds to the next
+//!    instance only when it is *settled*: all earlier casts are known to be in a mailbox.
+//! 3. A is a call, which is normally retried if the instance exits before handling it. But B may have reached the next instance
+//!    by then. So once B is sent, A fails with `NoProc` instead of being retried.
 
 mod call_state;
 mod cast_state;
@@ -53,7 +55,7 @@ pub(crate) struct Router {
     pub(super) call_state: CallState,
 }
 
-/// The state machine that applies the two rules.
+/// The state machine that applies rules 1 and 2.
 pub(super) type ActiveRoute = Route<
     // The current instance, and where it was found.
     Arc<Binding>,
@@ -106,16 +108,13 @@ impl Router {
             Mode::Fixed(fixed) => return fixed.cast(message),
         };
 
-        let error = match sent {
-            Ok(()) => return Ok(()),
-            Err(Unsent::Unavailable) => match self.enqueue(message) {
-                Ok(()) => return Ok(()),
-                Err(error) => error,
-            },
-            Err(Unsent::Full) => CastError::Overloaded,
-            Err(Unsent::Undeliverable(error)) => error,
+        let accepted = match sent {
+            Ok(()) => Ok(()),
+            Err(Unsent::Unavailable) => self.enqueue(message),
+            Err(Unsent::Full) => Err(CastError::Overloaded),
+            Err(Unsent::Undeliverable(error)) => Err(error),
         };
-        Err(self.refuse(message, error))
+        accepted.map_err(|error| self.refuse(message, error))
     }
 
     /// Sends a cast to the current instance, if that is running and no earlier message is queued.
@@ -123,12 +122,12 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // This sender may have an unanswered call. A retry of that call would now arrive after this cast, out of order.
+        // If this sender has an unanswered call, a retry of it would arrive after this cast (rule 3).
         self.forbid_retry_of_previous_call();
 
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
-            // No instance is known, or the driver is still sending earlier messages.
+            // No instance is known, or the driver is still sending earlier messages (rule 1).
             return Err(Unsent::Unavailable);
         };
         if binding.is_starting() {
@@ -159,6 +158,7 @@ impl Router {
             route.unbind();
         }
 
+        // The route stays unbound while an earlier cast may still come back (rule 2).
         if route.binding().is_none()
             && route.try_settle(Receipt::is_confirmed)
             && let Some(location) = locator.locate_now(&self.key)
