@@ -117,8 +117,8 @@ pub(super) struct Staged {
     pub(super) is_declined: bool,
     /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
     pub(super) reminder_change: Option<Change>,
-    /// Whether the turn has an effect outside the store, for which `reminder_change` must be committed too.
-    pub(super) has_effects: bool,
+    /// Whether `reminder_change` must be stored even if the turn stores nothing else.
+    pub(super) must_store_reminder_delivery: bool,
 }
 
 impl Book {
@@ -179,8 +179,8 @@ pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
 }
 
 impl Instance {
-    /// Decodes the actor's state as of its latest commit, or its initial state if none is stored.
-    pub(super) fn decode_committed_state<A: Durable>(&self, node: &Node) -> Result<A, String> {
+    /// Decodes the latest state that the writer has accepted, or the initial state if there is none.
+    pub(super) fn decode_accepted_state<A: Durable>(&self, node: &Node) -> Result<A, String> {
         let (bytes, encoding) = self.state.lock().book().current().clone();
         node.read_kept(&bytes, encoding)
     }

@@ -15,7 +15,7 @@ use super::ledger::Answer;
 use super::sending::method_name;
 use super::staging::decline_if;
 use super::stored::{MESSAGES, Origin};
-use super::turn::end_turn;
+use super::turn::{abort_turn, end_turn};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
 
@@ -279,7 +279,14 @@ fn run_turn<A: Durable>(
     }
 
     let may_change = true;
-    match end_turn(turn, actor, cx, may_change, receipt) {
+    let ended = match receipt {
+        Ok(receipt) => end_turn(turn, actor, cx, may_change, receipt),
+        Err(error) => {
+            abort_turn(turn, actor, cx, &error);
+            Err(error)
+        }
+    };
+    match ended {
         Ok(()) => Ok(reply),
         Err(CallError::Overloaded) if instance_of(cx).row_storage().is_some() => {
             Err(Response::BacklogFull)

@@ -31,7 +31,7 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
         ) -> #rt::Result<()> {
             let __starlings_turn = #rt::service::HoldingEffects::begin();
             __starlings_run(self, #cx).unwrap_or_else(|__starlings_error| #rt::service::refuse_commit(&__starlings_error));
-            let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::Cast);
+            let __starlings_receipt = #durable::generated::Receipt::Cast;
             let _ = #durable::generated::end_turn(__starlings_turn, self, #cx, true, __starlings_receipt);
             ::core::result::Result::Ok(())
         }
@@ -69,7 +69,7 @@ pub(super) fn turn(actor: &Actor, function: &Function, has_caller: bool) -> Toke
         let __starlings_turn = #rt::service::HoldingEffects::begin();
         let __starlings_value = #run;
         #decline
-        let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::#receipt);
+        let __starlings_receipt = #durable::generated::Receipt::#receipt;
         #durable::generated::end_turn(__starlings_turn, self, #cx, #may_change, __starlings_receipt).map(|()| __starlings_value)
     })
 }

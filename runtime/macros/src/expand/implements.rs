@@ -163,7 +163,7 @@ fn answers(actor: &Actor) -> TokenStream {
                 let __starlings_turn = #rt::service::HoldingEffects::begin();
                 let __starlings_value = __starlings_handler(self, #cx);
                 #durable::generated::decline_if(#cx, #is_strict && __starlings_is_error(&__starlings_value));
-                let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::Call);
+                let __starlings_receipt = #durable::generated::Receipt::Call;
                 let __starlings_value =
                     #durable::generated::end_turn(__starlings_turn, self, #cx, __starlings_may_change, __starlings_receipt)
                         .map(|()| __starlings_value);
