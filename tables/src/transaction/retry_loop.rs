@@ -10,7 +10,8 @@
 //! snapshot has only the rows fetched so far, so if the closure misses a row, the guest fetches it and calls the closure again.
 //!
 //! Each round of the loop has two halves. `call_closure` never waits: it calls the closure, begins the commit if it can, and
-//! returns an [`Action`]. `perform` then awaits that action, and returns an [`Outcome`].
+//! returns an [`Action`]. `perform` then awaits that action, and returns an [`Outcome`]. The loop holds the closure's value or
+//! error meanwhile, and returns it if the outcome is `Done`.
 
 mod commit;
 mod fetching;
@@ -101,28 +102,14 @@ impl Tables {
         strategy: Strategy,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Finished<T>, TableError> {
-        let mut state = RetryState::new(self, &strategy);
-        if let Some(row) = strategy.queue_at {
-            state.contention.wait_in_queue(row).await?;
-        }
-
+        let mut state = RetryState::begin(self, strategy).await?;
         let mut snapshot = state.take_snapshot().await?;
         loop {
-            // The closure's value stays here, so that `RetryState` is not generic, and is compiled only once. The closure's
-            // error travels in `Action::Validate` instead, and `perform` fails with it if the reads were current.
-            let mut value = None;
-            let action = state.call_closure(snapshot, &mut |tx| {
-                value = Some(body(tx)?);
-                Ok(())
-            })?;
-
+            let Round { result, action } = state.call_closure(snapshot, &mut body)?;
             let outcome = state.perform(action).await?;
             snapshot = match outcome {
                 Outcome::Done(Committed { version, held }) => {
-                    let Some(value) = value else {
-                        unreachable!("`Done` follows only a call that has returned `Ok`")
-                    };
-                    return Ok(Finished { value, version, held });
+                    return result.map(|value| Finished { value, version, held });
                 }
                 Outcome::ContinueOn(snapshot) => snapshot,
                 // Rare paths are boxed, to keep the future of every transaction small.
@@ -165,12 +152,21 @@ struct RetryState<'a> {
     has_caught_up: bool,
 }
 
+/// One call of the closure.
+struct Round<T> {
+    /// What the closure has returned. It is provisional until `action` has been performed.
+    result: Result<T, TableError>,
+    action: Action,
+}
+
 /// What the transaction has to do after a call of its closure.
 enum Action {
     /// Wait for the commit that `call_closure` has begun.
     FinishCommit { commit: Commit, reads: SnapshotReads },
     /// There is nothing to commit, so check that the closure's result rests on current rows.
-    Validate { result: Result<(), TableError>, reads: SnapshotReads },
+    Validate(SnapshotReads),
+    /// The closure has exceeded a size limit. That error is final, whether or not its reads are current.
+    GiveUp,
     /// The closure has both read and written a row for which other transactions are queued, so wait behind them.
     JoinQueue(Contested),
     /// The closure has written a row without reading it, so it cannot conflict there and need not queue. But the write would
@@ -182,7 +178,7 @@ enum Action {
 
 /// The next step of the loop after an [`Action`].
 enum Outcome {
-    /// The transaction has succeeded.
+    /// The closure's result is final, whether it is a value or an error.
     Done(Committed),
     /// The commit was refused, because one of these reads is stale.
     RetryAfterConflict(SnapshotReads),
@@ -193,14 +189,20 @@ enum Outcome {
 }
 
 impl<'a> RetryState<'a> {
-    fn new(tables: &'a Tables, strategy: &Strategy) -> Self {
-        Self {
+    /// Begins a transaction, and waits in the queue of a row if the strategy names one.
+    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
+        let mut contention = Contention::new(tables);
+        if let Some(row) = strategy.queue_at {
+            contention.wait_in_queue(row).await?;
+        }
+
+        Ok(Self {
             tables,
             attempts_left: strategy.attempts_max.unwrap_or(ATTEMPTS_MAX),
-            contention: Contention::new(tables),
+            contention,
             guest_reads: GuestReads::default(),
             has_caught_up: false,
-        }
+        })
     }
 
     /// Takes a new snapshot. On a guest, this fetches the rows that the closure is known to read.
@@ -211,28 +213,27 @@ impl<'a> RetryState<'a> {
     /// Calls the closure once, and begins to commit its writes if nothing stands in the way.
     ///
     /// Consumes the snapshot, which would otherwise keep old rows in memory while the transaction waits for others.
-    fn call_closure(
+    fn call_closure<T>(
         &mut self,
         snapshot: Source,
-        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
-    ) -> Result<Action, TableError> {
+        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Round<T>, TableError> {
         let mut tx = Tx::new(self.tables, &snapshot);
         let result = body(&mut tx);
 
         // The result means nothing if the closure could not read all its rows.
         if !tx.missed.is_empty() {
             let missed = tx.missed;
-            return Ok(Action::Fetch { snapshot, missed });
+            return Ok(Round { result, action: Action::Fetch { snapshot, missed } });
         }
 
-        match result {
-            Ok(()) if tx.has_writes() => self.try_begin_commit(tx),
-            // Exceeding a size limit is final: it is not treated as a conclusion from the rows read, so they are not validated.
-            Err(error @ TableError::TooLarge { .. }) => Err(error),
-            // A read-only result is validated, and so is any other error: the closure may have aborted only because
-            // it read a stale row.
-            result => Ok(Action::Validate { result, reads: SnapshotReads::of(tx) }),
-        }
+        let action = match &result {
+            Ok(_) if tx.has_writes() => self.try_begin_commit(tx)?,
+            Err(TableError::TooLarge { .. }) => Action::GiveUp,
+            // An error is validated like a read-only result: the closure may have aborted only because it read a stale row.
+            Ok(_) | Err(_) => Action::Validate(SnapshotReads::of(tx)),
+        };
+        Ok(Round { result, action })
     }
 
     /// Begins the commit, unless another transaction on this node must go first.
@@ -264,15 +265,15 @@ impl<'a> RetryState<'a> {
                     }
                 }
             }
-            Action::Validate { result, reads } => {
+            Action::Validate(reads) => {
                 if !self.validate(&reads).await? {
                     return Ok(Outcome::Retry);
                 }
 
                 self.contention.leave_queue();
-                result?;
                 Ok(Outcome::Done(Committed::NO_WRITES))
             }
+            Action::GiveUp => Ok(Outcome::Done(Committed::NO_WRITES)),
             Action::JoinQueue(row) => {
                 self.contention.wait_in_queue(row).await?;
                 Ok(Outcome::Retry)
