@@ -1,100 +1,47 @@
-//! Runs the state machine of a service: locks it, passes it inputs, and performs its outputs.
+//! Runs the state machine of a replicated service, such as a cache or the process groups.
 //!
-//! The machine is stored outside the server actor. It therefore survives a crash of the server, and the program's
-//! commands need no message. Events are performed under the lock, so that readers and subscribers see changes in order.
-//! Slow work is only started under the lock, and a later command completes it. Only the server sends changes, so they are
-//! sent in order and callers do not wait for the sending.
+//! The machine is pure: it takes an input, and returns outputs. The [`Driver`] keeps it behind a lock, and any thread may use it:
 //!
-//! Every change of the machine goes through `Driver::change`, which wakes the tasks that wait for a condition on it.
+//! 1. The thread locks the machine, and passes it a command of the program or a message from a peer.
+//! 2. It performs the resulting events while it still has the lock, so that subscribers see them in order.
+//! 3. It releases the lock, and sends the resulting batches of messages to the peers.
+//!
+//! Each service also has an actor, its *server*, which does the machine's background work. Above all, the server replicates
+//! the changes that commands have made, so they leave in order, and the program does not wait for that. The machine is not part
+//! of the server's state, so it survives if the server crashes.
 
+mod effects;
 mod phase;
+mod runs;
 mod service;
+mod unprocessed;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::Platform;
-use starlings_runtime::{Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
-
+use starlings_runtime::{AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance};
 use tokio::time::Instant;
 
-use crate::proto::batch::{Batch, Message, NOT_KNOWN, Need};
-use crate::proto::holding::Holding;
+use crate::proto::batch::{Batch, NOT_KNOWN, Need};
 use crate::proto::{Input, Machine, Output};
-use crate::server::{self, Address, Poked};
+use crate::server::{self, Address};
 use crate::services::Services;
+pub use effects::Effects;
 use phase::{AtomicPhase, Phase};
+use runs::Runs;
+use service::LastAnswers;
 pub use service::Service;
+use unprocessed::Reported;
 
-/// The maximum number of distinct refusals that a service remembers in order to log each only once. Further ones are not
-/// logged.
-const REPORTED_MAX: usize = 1024;
-
-/// How long callers that must not block wait for the machine's lock. 2 ms is enough for many threads to take the lock one
-/// after another, and negligible compared with the silent period of a session.
-const LOCK_WAIT_MAX: Duration = Duration::from_millis(2);
-
-/// Batches to send once the machine's lock is released, each with its recipients.
-type Sends = Vec<(Vec<NodeInstance>, Bytes)>;
-
-/// The side effects of a service: everything that its pure state machine cannot do itself.
-pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
-    /// Whether the server runs on the node's service thread and uses the service lane. Such a service keeps working while
-    /// the program blocks all its threads. It must run no user code, take no long steps, and keep its messages below 64
-    /// KiB: larger messages wait for the program's threads, and so does [`Input::Up`].
-    const ON_SERVICE_THREAD: bool = false;
-
-    /// Whether a service on the service thread limits its own bytes in flight, to well below 64 MiB for each node. A full
-    /// connection then queues its batches instead of refusing them.
-    const HAS_FLOW_CONTROL: bool = false;
-
-    /// The minimum time between two runs of the server, so that changes in quick succession are sent together. A single
-    /// change is sent at once.
-    const RUN_INTERVAL_MIN: Duration = Duration::from_millis(1);
-
-    /// Performs an event. The machine is locked, so this must not block.
-    fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
-
-    /// Runs after each input or command, once its events were performed. The machine is locked, so this must not block.
-    fn on_handled(&self, node: &Node, machine: &mut M) {
-        let _ = (node, machine);
-    }
-
-    /// Runs when the service has finished leaving, or has run out of time for it. The machine is locked, so this must not
-    /// block.
-    fn on_left(&self, node: &Node, machine: &M) {
-        let _ = (node, machine);
-    }
-
-    /// Answers a question from another node; both are [batches](crate::proto::batch). An empty answer means that the question is unknown.
-    #[deprecated = "implement `on_question`, which can also reply at once"]
-    fn answer(
-        &self,
-        driver: &Arc<Driver<M, Self>>,
-        from: &NodeInstance,
-        question: &[u8],
-    ) -> Vec<u8> {
-        let _ = (driver, from, question);
-        Vec::new()
-    }
-
-    /// Answers a question from another node, at once or later while the server continues. Both are [batches](crate::proto::batch), and an
-    /// empty answer means that the question is unknown. The service must bound the number of pending replies.
-    fn on_question(
-        &self,
-        driver: &Arc<Driver<M, Self>>,
-        from: &NodeInstance,
-        question: &[u8],
-        reply: Reply<Bytes>,
-    ) {
-        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
-        reply.send(self.answer(driver, from, question).into());
-    }
+/// A batch of encoded messages that waits for the machine's lock to be released.
+struct OutgoingBatch {
+    to: Vec<NodeInstance>,
+    bytes: Bytes,
 }
 
 /// This node does not run the service: it has not been started, or it was stopped.
@@ -104,30 +51,31 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
 )]
 pub struct Closed;
 
-/// A service of one node.
+/// One replicated service on one node.
 pub struct Driver<M: Machine, S: Effects<M>> {
     node: Node,
-    effects: S,
     /// The registered name of the server, which is the same on all nodes.
     name: String,
+    /// The version of the service, which is announced to other nodes.
     version: u32,
+
     machine: Mutex<M>,
-    /// The runtime that the server runs on.
-    threads: Platform,
-    started: Instant,
-    alarm: Alarm,
-    /// Schedules the server's next run during a burst of changes.
-    burst: Alarm,
-    /// When the server last ran, in microseconds since `started`.
-    ran_at: AtomicU64,
+    effects: S,
+    /// Whether the service accepts commands.
     phase: AtomicPhase,
-    /// The machine's last answers to `needs` (for this node) and `holding`, for use while its lock is busy.
-    last_needs: AtomicBool,
-    last_holding: Mutex<Holding>,
-    /// Whether the server has been told that there is work to do.
-    is_poked: AtomicBool,
-    /// The serials of the local actors whose exits are passed to the machine.
+    /// The instant from which the machine's clock counts.
+    started: Instant,
+
+    /// The threads that the server runs on.
+    threads: Platform,
+    /// When the server runs next.
+    runs: Runs,
+
+    /// The local actors whose exits are passed to the machine.
     followed: Followed,
+    /// Lets the node's reports describe the machine while its lock is busy.
+    last_answers: LastAnswers,
+    /// The warnings that have been logged, so that none is repeated.
     reported: Reported,
 }
 
@@ -138,6 +86,7 @@ impl<M: Machine, S: Effects<M>> fmt::Debug for Driver<M, S> {
     }
 }
 
+/// A set of local actors, by their serial numbers.
 #[derive(Debug, Default)]
 struct Followed(Mutex<OrdSet<u64>>);
 
@@ -151,54 +100,32 @@ impl Followed {
     }
 }
 
-/// The refusals that were logged, as a sorted list of peers and message numbers.
-#[derive(Debug, Default)]
-struct Reported(Mutex<Vec<(NodeId, u32)>>);
-
-impl Reported {
-    fn warn_once(&self, service: &str, peer: &NodeId, number: u32, why: &str) {
-        let mut reported = self.0.lock();
-        let refusal = (peer.clone(), number);
-        if reported.len() < REPORTED_MAX
-            && let Err(at) = reported.binary_search(&refusal)
-        {
-            reported.insert(at, refusal);
-            drop(reported);
-            tracing::warn!(service, %peer, number, why, "a replication message between this node and a peer could not be processed");
-        }
-    }
-}
-
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Creates a service that is not running yet.
     #[must_use]
     pub fn new(node: &Node, name: String, version: u32, machine: M, effects: S) -> Arc<Self> {
+        let threads =
+            if S::ON_SERVICE_THREAD { node.service_platform() } else { node.platform().clone() };
+
         Arc::new(Self {
             node: node.clone(),
-            effects,
             name,
             version,
             machine: Mutex::new(machine),
-            threads: if S::ON_SERVICE_THREAD {
-                node.service_platform()
-            } else {
-                node.platform().clone()
-            },
-            started: Instant::now(),
-            alarm: Alarm::default(),
-            burst: Alarm::default(),
-            ran_at: AtomicU64::new(0),
+            effects,
             phase: AtomicPhase::default(),
-            last_needs: AtomicBool::new(false),
-            last_holding: Mutex::default(),
-            is_poked: AtomicBool::new(false),
+            started: Instant::now(),
+            threads,
+            runs: Runs::default(),
             followed: Followed::default(),
+            last_answers: LastAnswers::default(),
             reported: Reported::default(),
         })
     }
 
-    /// Returns the child spec of a service's server, like [`child`](crate::child), but on the threads that
-    /// [`Effects::ON_SERVICE_THREAD`] selects.
+    /// Returns the child spec with which a supervisor starts the service's server. Each start calls `open` to get the driver.
+    ///
+    /// The server runs on the threads that [`Effects::ON_SERVICE_THREAD`] selects.
     #[must_use]
     pub fn child(
         id: impl Into<String>,
@@ -265,29 +192,27 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Refuses commands until [`Driver::resume`], without telling other nodes.
     #[doc(hidden)]
     pub fn suspend(&self) {
-        self.change_phase(|phase, _| phase.change(Phase::Open, Phase::Suspended));
+        self.change_phase(Phase::Open, Phase::Suspended);
     }
 
-    /// Accepts commands again after [`Driver::suspend`], unless the service has started to leave in the meantime.
+    /// Accepts commands again after [`Driver::suspend`], unless the service has begun to shut down in the meantime.
     #[doc(hidden)]
     pub fn resume(&self) {
-        // Under the lock, so that `leave` cannot miss both phases.
-        self.change_phase(|phase, _| phase.change(Phase::Suspended, Phase::Open));
+        self.change_phase(Phase::Suspended, Phase::Open);
+    }
+
+    fn change_phase(&self, from: Phase, to: Phase) {
+        // Commands and shutdowns check the phase while they have the machine's lock, and it must not change under them.
+        let machine = self.machine.lock();
+        self.phase.change(from, to);
+        drop(machine);
+
+        self.node.state_waiters().wake();
     }
 
     /// Locks the machine and reads from it.
     pub fn read<T>(&self, read: impl FnOnce(&M) -> T) -> T {
         read(&self.machine.lock())
-    }
-
-    /// Like `read`, for threads that must not block: returns `None` if the lock is not free within [`LOCK_WAIT_MAX`].
-    fn try_read<T>(&self, read: impl FnOnce(&M) -> T) -> Option<T> {
-        let Some(machine) = self.machine.try_lock_for(LOCK_WAIT_MAX) else {
-            // A waiter that gets no answer must check again, and the lock's holder may be a reader, which wakes nobody.
-            self.node.state_waiters().wake();
-            return None;
-        };
-        Some(read(&machine))
     }
 
     /// Waits until a condition on the machine holds. Use it to wait until the service is ready.
@@ -301,52 +226,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.node.state_waiters().until(|| self.read(&holds)).await;
     }
 
-    /// Applies a command from the program to the machine, and performs the resulting outputs.
-    pub fn apply<T>(
-        &self,
-        act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
-    ) -> T {
-        let result = self.apply_quietly(act);
-        self.poke();
-        result
-    }
-
-    /// Like [`Driver::apply`], but only while the service is running: a later change would reach no other node.
-    ///
-    /// # Errors
-    /// [`Closed`]; the machine has not seen the command.
-    pub fn command<T>(
-        &self,
-        act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
-    ) -> Result<T, Closed> {
-        // Checked under the lock, so that `Input::Leaving` comes after every accepted command.
-        self.apply(|machine, now, outbox| {
-            self.check_open()?;
-            Ok(act(machine, now, outbox))
-        })
-    }
-
-    /// Like [`Driver::command`], but wakes the server only if the command has brought the machine's deadline forward. Use
-    /// it for frequent commands that often leave nothing to do.
-    ///
-    /// # Errors
-    /// [`Closed`]; the machine has not seen the command.
-    pub fn frequent_command<T>(&self, act: impl FnOnce(&mut M) -> T) -> Result<T, Closed> {
-        let deadline = |machine: &M| machine.deadline().unwrap_or(Duration::MAX);
-        let (result, is_due_earlier) = self.change(|machine, _| {
-            self.check_open()?;
-            let before = deadline(machine);
-            let result = act(machine);
-            self.effects.on_handled(&self.node, machine);
-            Ok((result, deadline(machine) < before))
-        })?;
-
-        if is_due_earlier {
-            self.poke();
-        }
-        Ok(result)
-    }
-
     /// Waits until the other nodes that run this service have sent their data, or have been silent for a few seconds.
     pub async fn met(&self) {
         let services = Services::of(&self.node);
@@ -354,129 +233,144 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         services.met().await;
     }
 
-    /// Like [`Driver::apply`], but does not wake the server.
-    fn apply_quietly<T>(
+    /// Passes the exit of a local actor to the machine when it happens, before any other actor learns of it.
+    pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
+        let is_new = self.followed.insert(pid.serial());
+        if !is_new {
+            return;
+        }
+
+        // The actor may outlive the service, so it holds only weak references to the driver.
+        let driver = Arc::downgrade(self);
+        let is_service_gone = move || driver.strong_count() == 0;
+
+        let driver = Arc::downgrade(self);
+        let exited = pid.clone();
+        let on_exit = move || {
+            if let Some(driver) = driver.upgrade() {
+                driver.followed.remove(exited.serial());
+                driver.handle(Input::Ended(&exited));
+            }
+        };
+        self.node.at_end_unless(pid, is_service_gone, on_exit);
+    }
+}
+
+/// Changing the machine.
+impl<M: Machine, S: Effects<M>> Driver<M, S> {
+    /// Changes the machine, whether or not the service is running, and then wakes the server to replicate the change.
+    ///
+    /// `act` gets the machine, the current time, and a list for its outputs, which are performed before this returns.
+    pub fn apply<T>(
         &self,
         act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
     ) -> T {
-        self.change(|machine, sends| {
-            let mut outbox = Vec::new();
-            let result = act(machine, self.started.elapsed(), &mut outbox);
-            *sends = self.perform(machine, outbox);
-            result
+        let result = self.step(act);
+        self.wake_server();
+        result
+    }
+
+    /// Like [`Driver::apply`], but fails if the service is not running, because the change would then reach no other node.
+    ///
+    /// # Errors
+    /// [`Closed`]; the machine has not seen the command.
+    pub fn command<T>(
+        &self,
+        act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
+    ) -> Result<T, Closed> {
+        self.apply(|machine, now, outbox| {
+            // This check runs under the lock, so that the service cannot shut down between it and the command.
+            self.check_open()?;
+            Ok(act(machine, now, outbox))
         })
     }
 
-    /// Locks the machine for a change. Then sends the resulting batches, and wakes the node's waiters. They are woken
-    /// last, because one of them may end the sessions.
-    fn change<T>(&self, act: impl FnOnce(&mut M, &mut Sends) -> T) -> T {
-        let mut sends = Sends::new();
-        let result = act(&mut self.machine.lock(), &mut sends);
-        self.send(sends);
-        self.node.state_waiters().wake_after_unlock();
-        result
-    }
+    /// A cheaper form of [`Driver::command`], for a command without outputs. It wakes the server only if the command has made
+    /// the machine's background work due earlier.
+    ///
+    /// # Errors
+    /// [`Closed`]; the machine has not seen the command.
+    pub fn frequent_command<T>(&self, act: impl FnOnce(&mut M) -> T) -> Result<T, Closed> {
+        let mut machine = self.machine.lock();
+        self.check_open()?;
 
-    /// Changes the phase under the machine's lock. Waiters read the phase without that lock, so they need a full wake-up.
-    fn change_phase<T>(&self, act: impl FnOnce(&AtomicPhase, &M) -> T) -> T {
-        let result = self.change(|machine, _| act(&self.phase, machine));
-        self.node.state_waiters().wake();
-        result
-    }
+        let old_deadline = machine.deadline().unwrap_or(Duration::MAX);
+        let result = act(&mut machine);
+        self.effects.on_handled(&self.node, &mut machine);
+        let new_deadline = machine.deadline().unwrap_or(Duration::MAX);
+        drop(machine);
 
-    /// Arranges for the exit of a local actor to be passed to the machine, before any actor is told of the exit.
-    pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
-        if !self.followed.insert(pid.serial()) {
-            return;
+        self.wake_waiters();
+        if new_deadline < old_deadline {
+            self.wake_server();
         }
-        let driver = Arc::downgrade(self);
-        let ended = pid.clone();
-        let service = Arc::downgrade(self);
-        let is_dropped = move || service.strong_count() == 0;
-        self.node.at_end_unless(pid, is_dropped, move || {
-            if let Some(driver) = driver.upgrade() {
-                driver.followed.remove(ended.serial());
-                driver.handle(Input::Ended(&ended));
-            }
-        });
+        Ok(result)
+    }
+
+    /// Runs `act` on the machine, and performs all its outputs.
+    fn step<T>(&self, act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T) -> T {
+        let mut outbox = Vec::new();
+        let mut machine = self.machine.lock();
+        let result = act(&mut machine, self.now(), &mut outbox);
+        let batches = self.perform(&mut machine, outbox);
+        drop(machine);
+
+        // The batches leave first, because a waiter may be a shutdown that goes on to close the connections.
+        self.send(batches);
+        self.wake_waiters();
+        result
     }
 
     /// Performs the outputs that need the lock, and returns the batches to send once it is released.
-    fn perform(&self, machine: &mut M, outbox: Vec<Output<M::Event>>) -> Sends {
-        let mut sends = Vec::new();
+    fn perform(&self, machine: &mut M, outbox: Vec<Output<M::Event>>) -> Vec<OutgoingBatch> {
+        let mut batches = Vec::new();
         for output in outbox {
             match output {
                 Output::Event(event) => self.effects.on_event(&self.node, machine, event),
-                Output::Send { to, bytes } => sends.push((to, bytes)),
-                Output::Refuse { from, number, is_required, why } => {
-                    self.report(&from.node, number, why);
+                Output::Send { to, bytes } => batches.push(OutgoingBatch { to, bytes }),
+                // The machine has not understood a peer's message. The peer is told so, unless the message was optional.
+                Output::Refuse { from, number: message_type, is_required, why } => {
+                    self.log_unprocessed(&from.node, message_type, why);
                     if is_required {
-                        let bytes = Batch::of(NOT_KNOWN, Need::Optional, &number);
-                        sends.push((vec![from], bytes));
+                        let bytes = Batch::of(NOT_KNOWN, Need::Optional, &message_type);
+                        batches.push(OutgoingBatch { to: vec![from], bytes });
                     }
                 }
             }
         }
+
         self.effects.on_handled(&self.node, machine);
-        sends
+        batches
     }
 
-    fn send(&self, sends: Sends) {
-        for (to, batch) in sends {
+    fn send(&self, batches: Vec<OutgoingBatch>) {
+        for OutgoingBatch { to, bytes } in batches {
             for peer in to {
-                let server = self.address();
-                if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
+                let sent = server::send(&self.node, &peer.node, self.address(), bytes.clone());
+                if let Err(error) = sent {
                     tracing::debug!(service = self.name, peer = %peer.node, %error, "cannot send a service's messages to a peer");
-                    self.change(|machine, _| {
-                        let mut outbox = Vec::new();
-                        machine.handle(self.started.elapsed(), Input::Refused(&peer), &mut outbox);
-                        self.perform(machine, outbox);
-                    });
+                    self.on_send_failed(&peer);
                 }
             }
         }
     }
 
-    /// Wakes the server to do the work that is due. If no server is running, the next one does that work when it starts.
-    fn poke(&self) {
-        // Usually the flag is set already, so load it first: a store for each change would slow down all callers.
-        if self.is_poked.load(Ordering::Acquire) || self.is_poked.swap(true, Ordering::AcqRel) {
-            return;
-        }
+    /// Tells the machine that a batch has not reached a peer, so that it can schedule another attempt.
+    fn on_send_failed(&self, peer: &NodeInstance) {
+        let mut outbox = Vec::new();
+        let mut machine = self.machine.lock();
+        machine.handle(self.now(), Input::Refused(peer), &mut outbox);
 
-        let next = Duration::from_micros(self.ran_at.load(Ordering::Acquire)) + S::RUN_INTERVAL_MIN;
-        if next <= self.started.elapsed() {
-            return poke(&self.node, &self.name);
-        }
+        // Nothing is sent in response to a failure. That could fail too, and lead back here without end.
+        let _unsent = self.perform(&mut machine, outbox);
+        drop(machine);
 
-        let node = self.node.clone();
-        let name = self.name.clone();
-        self.burst
-            .set_on_platform(&self.threads, Some(self.started + next), move || poke(&node, &name));
+        self.wake_waiters();
     }
 
-    /// Logs, once, that this node or a peer could not process a message from the other.
-    fn report(&self, peer: &NodeId, number: u32, why: &str) {
-        self.reported.warn_once(&self.name, peer, number, why);
-    }
-
-    fn on_message(&self, from: &NodeInstance, message: Message<'_>) {
-        if message.number == NOT_KNOWN {
-            let number = match message.read::<u32>() {
-                Some((number, _)) => number,
-                None => NOT_KNOWN,
-            };
-            let why = "the peer runs a different release, and does not understand a message that this node sent";
-            return self.report(&from.node, number, why);
-        }
-        self.handle(Input::Received { from, message });
-    }
-}
-
-/// Wakes the server of a service to do the work that is due.
-fn poke(node: &Node, name: &str) {
-    if let Some(server) = node.whereis(name) {
-        node.notify(&server, Poked);
+    /// Makes the tasks in [`Driver::until`] check their conditions again. Call this after each change of the machine.
+    fn wake_waiters(&self) {
+        self.node.state_waiters().wake_after_unlock();
     }
 }
 

@@ -2,15 +2,28 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use starlings_runtime::{NodeId, NodeInstance, Reply};
 
 use super::phase::Phase;
-use super::{Driver, Effects, poke};
+use super::{Driver, Effects};
 use crate::proto::holding::Holding;
 use crate::proto::{Input, Machine, batch};
+
+/// How long callers that must not block wait for the machine's lock. 2 ms is enough for many threads to take the lock one
+/// after another, and negligible compared with the silent period of a session.
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(2);
+
+/// The machine's latest answers, for use while its lock is busy.
+#[derive(Default)]
+pub(super) struct LastAnswers {
+    has_data_to_share: AtomicBool,
+    holding: Mutex<Holding>,
+}
 
 /// A running service with the type of its machine erased.
 pub trait Service: Send + Sync + fmt::Debug + 'static {
@@ -123,7 +136,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn set_open(&self, is_open: bool) {
         if is_open {
-            self.change(|machine, _| machine.on_open());
+            self.machine.lock().on_open();
         }
         // Closing does not wait for the machine's lock, because it also happens when a shutdown has run out of time.
         self.phase.set(if is_open { Phase::Open } else { Phase::Closed });
@@ -131,7 +144,8 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn on_session_lost(&self) {
-        self.change(|machine, _| machine.on_session_lost());
+        self.machine.lock().on_session_lost();
+        self.wake_waiters();
     }
 
     fn on_forgotten(&self, node: &NodeId) {
@@ -164,11 +178,12 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn on_left(&self) {
-        self.change_phase(|phase, machine| {
-            if phase.change(Phase::Leaving, Phase::Closed) {
+        self.read(|machine| {
+            if self.phase.change(Phase::Leaving, Phase::Closed) {
                 self.effects.on_left(&self.node, machine);
             }
         });
+        self.node.state_waiters().wake();
     }
 
     fn taken(&self) -> u64 {
@@ -178,9 +193,9 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     fn handle(&self, input: Input<'_>) {
         // The exit of a remote actor leaves nothing to send: the actor's own node tells the others.
         let is_quiet = matches!(&input, Input::Ended(pid) if !pid.is_local());
-        self.apply_quietly(|machine, now, outbox| machine.handle(now, input, outbox));
+        self.step(|machine, now, outbox| machine.handle(now, input, outbox));
         if !is_quiet {
-            self.poke();
+            self.wake_server();
         }
     }
 
@@ -191,7 +206,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
                     self.on_message(from, message);
                 }
             }
-            Err(error) => self.report(&from.node, u32::MAX, &error.to_string()),
+            Err(error) => self.log_unprocessed(&from.node, u32::MAX, &error.to_string()),
         }
     }
 
@@ -205,32 +220,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn run(self: Arc<Self>) {
-        let now = self.started.elapsed();
-        let mut outbox = Vec::new();
-        self.ran_at.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
-        self.is_poked.store(false, Ordering::Release);
-        let spent = self.change(|machine, sends| {
-            machine.handle(now, Input::Elapsed, &mut outbox);
-            *sends = self.perform(machine, outbox);
-            machine.take_spent()
-        });
-        drop(spent);
-        let deadline = self.read(Machine::deadline);
-        if deadline.is_some_and(|deadline| deadline <= self.started.elapsed()) {
-            // There is more to send or to remove. Continue through the mailbox, so that other messages are handled meanwhile.
-            self.is_poked.store(true, Ordering::Release);
-            return poke(&self.node, &self.name);
-        }
-        let driver = Arc::downgrade(&self);
-        self.alarm.set_on_platform(
-            &self.threads,
-            deadline.map(|deadline| self.started + deadline),
-            move || {
-                if let Some(driver) = driver.upgrade() {
-                    driver.poke();
-                }
-            },
-        );
+        self.run_due_work();
     }
 
     fn wakes_waiters(&self) -> bool {
@@ -247,11 +237,11 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn holding(&self) -> Holding {
         if let Some(holding) = self.try_read(Machine::holding) {
-            *self.last_holding.lock() = holding;
+            *self.last_answers.holding.lock() = holding;
         }
         let service = self.name.clone();
         let version = self.version;
-        Holding { service, version, ..self.last_holding.lock().clone() }
+        Holding { service, version, ..self.last_answers.holding.lock().clone() }
     }
 
     fn lacks(&self, peer: &NodeInstance) -> bool {
@@ -265,8 +255,20 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
             return needs.unwrap_or(true);
         }
         if let Some(shares) = needs {
-            self.last_needs.store(shares, Ordering::Relaxed);
+            self.last_answers.has_data_to_share.store(shares, Ordering::Relaxed);
         }
-        self.last_needs.load(Ordering::Relaxed)
+        self.last_answers.has_data_to_share.load(Ordering::Relaxed)
+    }
+}
+
+impl<M: Machine, S: Effects<M>> Driver<M, S> {
+    /// Like `read`, for threads that must not block: returns `None` if the lock is not free within [`LOCK_WAIT_MAX`].
+    fn try_read<T>(&self, read: impl FnOnce(&M) -> T) -> Option<T> {
+        let Some(machine) = self.machine.try_lock_for(LOCK_WAIT_MAX) else {
+            // A waiter that gets no answer must check again, and the lock's holder may be a reader, which wakes nobody.
+            self.node.state_waiters().wake();
+            return None;
+        };
+        Some(read(&machine))
     }
 }

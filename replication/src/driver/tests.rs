@@ -4,6 +4,7 @@ use starlings_runtime::{Incarnation, NodeParts};
 use tokio::runtime::Builder;
 
 use super::*;
+use crate::proto::holding::Holding;
 
 /// A state machine that needs no session, is up to date with every peer, and holds one fact.
 #[derive(Debug)]

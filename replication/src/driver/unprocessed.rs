@@ -1,0 +1,52 @@
+//! Logs the messages that this node or a peer could not process, usually because their releases differ.
+
+use parking_lot::Mutex;
+use starlings_runtime::{NodeId, NodeInstance};
+
+use super::{Driver, Effects, Service};
+use crate::proto::batch::{Message, NOT_KNOWN};
+use crate::proto::{Input, Machine};
+
+const LOG_TARGET: &str = "starlings_replication::driver";
+
+/// The maximum number of distinct refusals that a service remembers in order to log each only once. Further ones are not
+/// logged.
+const REPORTED_MAX: usize = 1024;
+
+/// The refusals that were logged, as a sorted list of peers and message numbers.
+#[derive(Debug, Default)]
+pub(super) struct Reported(Mutex<Vec<(NodeId, u32)>>);
+
+impl Reported {
+    fn warn_once(&self, service: &str, peer: &NodeId, number: u32, why: &str) {
+        let mut reported = self.0.lock();
+        let refusal = (peer.clone(), number);
+        if reported.len() < REPORTED_MAX
+            && let Err(at) = reported.binary_search(&refusal)
+        {
+            reported.insert(at, refusal);
+            drop(reported);
+            tracing::warn!(target: LOG_TARGET, service, %peer, number, why, "a replication message between this node and a peer could not be processed");
+        }
+    }
+}
+
+impl<M: Machine, S: Effects<M>> Driver<M, S> {
+    /// Logs, once, that this node or a peer could not process a message from the other.
+    pub(super) fn log_unprocessed(&self, peer: &NodeId, number: u32, why: &str) {
+        self.reported.warn_once(&self.name, peer, number, why);
+    }
+
+    /// Passes a peer's message to the machine, unless it says that the peer has not understood one of ours.
+    pub(super) fn on_message(&self, from: &NodeInstance, message: Message<'_>) {
+        if message.number == NOT_KNOWN {
+            let number = match message.read::<u32>() {
+                Some((number, _)) => number,
+                None => NOT_KNOWN,
+            };
+            let why = "the peer runs a different release, and does not understand a message that this node sent";
+            return self.log_unprocessed(&from.node, number, why);
+        }
+        self.handle(Input::Received { from, message });
+    }
+}
