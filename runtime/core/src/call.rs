@@ -69,7 +69,7 @@ enum Target<A: Actor, R> {
     Local {
         cell: Arc<ActorCell<A>>,
         answer: oneshot::Receiver<Answer<R>>,
-        /// Tells the `Reply` how long the caller will wait. `None` if the handler never sees the `Reply`, and so cannot ask.
+        /// Shares the deadline with a handler that takes the `Reply` as an argument. `None` for any other handler.
         caller: Option<Arc<LocalCaller>>,
     },
     /// The message and the answer are encoded, and travel between nodes.
@@ -85,7 +85,7 @@ impl<A: Actor, R> Target<A, R> {
     }
 }
 
-/// How the caller sends a call. Only an awaited call is checked for being an actor's call to itself.
+/// How the caller sends a call. An actor that awaits a call to itself would deadlock, so awaited calls are checked for that.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SentBy {
     /// The caller awaits the [`Call`] directly.
@@ -129,11 +129,10 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         self.timeout.unwrap_or(CALL_TIMEOUT_DEFAULT).min(CALL_TIMEOUT_MAX)
     }
 
-    /// Declares that the caller will retry on another instance of the actor if this call fails with `NoProc`. The node's
-    /// diagnostics then do not record that `NoProc` as a failed call.
+    /// Declares that the caller will retry on another instance of the actor if this call fails with `NoProc`.
     ///
-    /// Such a retry is safe only if the handler has not run. But a handler that did run may get `NoProc` from a call of its own,
-    /// and fail with that error. This caller then receives `Down` instead, so that it does not retry.
+    /// The call then fails with `NoProc` only if its handler has not run, so the retry is safe. The node's diagnostics do not
+    /// count that error as a failed call.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
         self.role = CallRole::RetriedAfterNoProc;
@@ -159,8 +158,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         let timeout = self.time_limit();
         let Self { message, target, role, .. } = self;
 
-        // The handler of a durable actor holds back its messages until its state is stored. A call cannot be held back, so
-        // it is refused.
+        // The handler of a durable actor may have no visible effect until its state is stored, so it may not make calls.
         if holds_effects() {
             let tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
             return PendingCall::unsent(target.pid(), refuse_message(), deadline, tracking);
@@ -207,7 +205,7 @@ fn send_local<A: Actor, R>(
     tracking: Tracking,
 ) -> PendingCall<R> {
     if let Some(caller) = caller {
-        // The timeout of an awaited call starts only at its first poll, so the handler is told the earliest time it can expire.
+        // The deadline may not be fixed until the first poll, so the handler is given a lower bound.
         caller.set_deadline(deadline.earliest());
     }
 

@@ -86,9 +86,11 @@ impl<A: Actor> Spawn<A> {
 
     /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
     ///
-    /// The child exits with its parent, unless the parent's reason is `Normal` and the child does not trap exits. The
-    /// parent's exit is reported, and its names are freed, only when the child has exited. The parent waits up to 5 s for
-    /// a child that is still running, and does not kill it. It waits for a supervisor until that has stopped its children.
+    /// The child then exits with its parent. The exception is a parent that exits with `Normal`, which ends only the children
+    /// that trap exits.
+    ///
+    /// An exiting parent waits for the child before its own exit is reported and its names are freed. After 5 s it stops
+    /// waiting, without killing the child. If the child is a supervisor, the parent waits until that has stopped its children.
     pub fn linked(mut self) -> Self {
         self.options.link = true;
         self
@@ -135,12 +137,12 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Limits how long `init` may take, even if it blocks its thread.
+    /// Sets how long `init` may take before the spawn fails with `Timeout`.
     ///
-    /// With a timeout, `init` does not run in the task that awaits the spawn; without one, a blocking `init` on the same
-    /// node delays that task. After the time has passed, the spawn waits for up to 250 ms for the child's name to be freed,
-    /// and then fails with `Timeout`. If the child's thread stays blocked for longer, the name stays taken until the thread
-    /// continues.
+    /// Unlike the default timeout, this one holds even if `init` blocks its thread, because it gives `init` a task of its own.
+    ///
+    /// Before the spawn fails, it waits up to 250 ms for the child's name to be freed. A child that blocks its thread for
+    /// longer keeps the name until the thread continues.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.options.timeout = timeout;
         self.options.init_in_own_task = true;

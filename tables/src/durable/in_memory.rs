@@ -117,8 +117,8 @@ pub(super) struct Staged {
     pub(super) is_declined: bool,
     /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
     pub(super) reminder_change: Option<Change>,
-    /// Whether `reminder_change` must be stored even if the turn stores nothing else.
-    pub(super) must_store_reminder_delivery: bool,
+    /// Whether the turn has an effect outside the store. If so, `reminder_change` is stored even if nothing else is.
+    pub(super) has_effects: bool,
 }
 
 impl Book {

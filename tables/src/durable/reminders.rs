@@ -167,7 +167,7 @@ impl Instance {
     pub(super) fn end_reminder(self: &Arc<Self>, due: &Due) -> Response {
         self.remind(due, |on_reply| {
             on_reply(false);
-            let staged = Staged { must_store_reminder_delivery: true, ..self.take_staged() };
+            let staged = Staged { has_effects: true, ..self.take_staged() };
             match self.submit_to_writer(StateChange::Keep, staged, Receipt::Call) {
                 Ok(()) => Ok(Bytes::new()),
                 Err(error) => Err(Response::Refused(error.to_string())),

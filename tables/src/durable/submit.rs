@@ -131,8 +131,7 @@ pub(super) fn call_error(error: TableError) -> CallError {
 fn needs_commit(is_state_changed: bool, staged: &Staged, receipt: &Receipt) -> bool {
     // Store a reminder's delivery if the turn had an effect, because a retry would repeat it. Starting a task is such an effect.
     // The delivery alone needs no commit: a reminder may make several calls, and this one may be a query before the real work.
-    let must_store_delivery =
-        staged.must_store_reminder_delivery && staged.reminder_change.is_some();
+    let must_store_delivery = staged.has_effects && staged.reminder_change.is_some();
     is_state_changed || has_sends_or_jobs(staged) || receipt.must_be_stored() || must_store_delivery
 }
 

@@ -1,9 +1,11 @@
 //! The turns of a durable actor. A turn is one run of a handler, which is stored or rolled back as a whole.
 //!
-//! 1. Stage: while the handler runs, what it asks for is held back. [`Staged`] collects what will be stored with the state: its
-//!    sends, and its changes of jobs and reminders. [`Effects`] collects what is not stored: its tasks, timers and events.
-//! 2. Submit: [`end_turn`] passes the actor's state and `Staged` to a background writer, which *accepts* or refuses them at once.
-//! 3. Release: the effects and the reply proceed later, when the writer has *stored* the turn.
+//! Nothing that a handler does may be seen before it is stored. So while it runs, two things are collected:
+//! - [`Staged`]: what must be stored together with the actor's state, such as durable messages and jobs;
+//! - [`Effects`]: what is not stored, but must wait for the write, such as starting a task or a timer.
+//!
+//! When the handler returns, [`end_turn`] submits the state and `Staged` to the actor's *writer*, a background task. The writer
+//! *accepts* or refuses the turn at once, and stores an accepted turn later. Only then do the effects run.
 //!
 //! A rollback cancels the effects, and returns the actor to the latest state that the writer has accepted.
 
@@ -28,22 +30,22 @@ struct Turn {
 
 /// What the writer has accepted of a turn.
 enum Accepted {
-    /// All that the handler has done.
+    /// The new state, and everything that was staged.
     Changes,
-    /// All that the handler has done, which includes deleting the stored state.
+    /// The deletion of the state, which the handler has requested with `clear_state`, and everything that was staged.
     Deletion,
-    /// Nothing that the handler has done, because it has *declined*: it has replied with an `Err` under `durable = Strict`.
+    /// Only the record that the message was handled. The handler's changes must be undone.
     ReceiptOnly,
 }
 
-/// Ends the turn of a handler that has returned. After `Ok`, the caller is to get the handler's reply.
+/// Submits the turn of a handler that has returned. If this succeeds, the handler's reply may be sent.
 ///
-/// `receipt` identifies the handled message, so that a duplicate has no effect. `may_change` is false if the handler cannot have
-/// changed the state, which then is not encoded.
+/// - `holding` has collected the handler's effects.
+/// - `may_change` is false if the handler cannot have changed the state, which saves encoding it.
+/// - `receipt` records that the message was handled, so that a duplicate can be recognized.
 ///
 /// # Errors
-/// An operation of the handler was refused, or the writer refuses the turn, for example as too large. The turn is then rolled
-/// back, and nothing is stored.
+/// Fails if the turn cannot be stored, for example because it is too large. The turn is then rolled back.
 pub fn end_turn<A: Durable>(
     holding: HoldingEffects,
     actor: &mut A,
@@ -52,13 +54,14 @@ pub fn end_turn<A: Durable>(
     receipt: Receipt,
 ) -> Result<(), CallError> {
     let mut turn = Turn { effects: holding.finish(), instance: instance_of(cx) };
-    // Nobody retries an ordinary cast or an event.
+
+    // A caller can retry after a failure, whereas a cast is lost. The report of the failure depends on that.
     let can_be_retried = !matches!(receipt, Receipt::Cast);
 
     match turn.submit(actor, may_change, receipt) {
         Ok(Accepted::Changes) => turn.release_effects(),
         Ok(Accepted::Deletion) => {
-            // `actor` still has the fields that were deleted.
+            // The actor in memory still has the deleted state, so reset it.
             turn.restore_accepted_state(actor, cx);
             turn.release_effects();
         }
@@ -80,6 +83,8 @@ pub(super) fn abort_turn<A: Durable>(
     error: &CallError,
 ) {
     let turn = Turn { effects: holding.finish(), instance: instance_of(cx) };
+
+    // What the handler has staged must not become part of the next turn.
     drop(turn.instance.take_staged());
 
     let can_be_retried = true;
@@ -97,21 +102,20 @@ impl Turn {
     ) -> Result<Accepted, CallError> {
         let mut staged = self.instance.take_staged();
 
+        // Under `durable = Strict`, a handler that returns an `Err` *declines* the message, and none of its changes count.
+        // The receipt is still stored, so that a retry gets the same `Err`.
         if staged.is_declined {
-            // The receipt is kept, so that a retry gets the same reply.
             self.instance.submit_to_writer(StateChange::Keep, Staged::default(), receipt)?;
             return Ok(Accepted::ReceiptOnly);
         }
 
-        // An operation such as `cx.send` returns no error to the handler, so its refusal fails the whole turn here.
+        // `cx.send` and similar methods return no `Result`. If one of them has failed, it has left the reason here.
         if let Some(why) = self.effects.refusal.take() {
             return Err(CallError::BadMessage(why));
         }
 
-        if !self.effects.actions.is_empty() {
-            // If the message is a reminder, it comes again until its delivery is stored, which would repeat the effects.
-            staged.must_store_reminder_delivery = true;
-        }
+        // A turn that has done nothing needs no write, so the writer must know whether there are effects.
+        staged.has_effects = !self.effects.actions.is_empty();
 
         if staged.clears_state {
             self.instance.submit_deletion(staged, receipt)?;

@@ -273,6 +273,7 @@ impl<'a> RetryState<'a> {
                 self.contention.leave_queue();
                 Ok(Outcome::Done(Committed::NO_WRITES))
             }
+            // Nothing is written, and the loop returns the closure's error.
             Action::GiveUp => Ok(Outcome::Done(Committed::NO_WRITES)),
             Action::JoinQueue(row) => {
                 self.contention.wait_in_queue(row).await?;

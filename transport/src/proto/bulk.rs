@@ -207,7 +207,7 @@ impl Outgoing {
     }
 
     /// Returns `true` once when there is room again after a request was refused.
-    pub(crate) fn take_room_for_requests(&mut self) -> bool {
+    pub(crate) fn unblock_requests(&mut self) -> bool {
         !self.is_full_for_requests() && std::mem::take(&mut self.has_refused_request)
     }
 

@@ -127,9 +127,9 @@ impl Bulk {
         piece
     }
 
-    /// See [`Outgoing::take_room_for_requests`].
-    pub(super) fn take_room_for_requests(&self) -> bool {
-        self.outgoing.lock().take_room_for_requests()
+    /// See [`Outgoing::unblock_requests`].
+    pub(super) fn unblock_requests(&self) -> bool {
+        self.outgoing.lock().unblock_requests()
     }
 
     /// Refuses all messages with `Idle`, or accepts them again.

@@ -79,7 +79,7 @@ struct Lifecycle {
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node.
     is_registered: bool,
 
-    /// Whether `init` has waited in one of the node's queues, which extends its timeout.
+    /// Whether `init` had to wait behind other actors, for example to load its saved state. If so, it gets more time.
     start_wait: StartWait,
     /// The outcome of draining the actor together with its children, once that has ended.
     drained: Option<Drained>,

@@ -90,11 +90,12 @@ pub(super) fn serve<'a, A: Actor>(
         // This is the normal exit: the actor was asked to stop, or has finished draining.
         state.reject_calls_if_node_drains();
         if !state.cx().common.has_continuations() {
+            // Dropping `state` passes any unhandled messages to the actor's next instance, or discards them if it has none.
             return Err(reason);
         }
 
-        // A stop lets begun handlers finish, and a `cx.then` is the rest of its handler. That may take a while, so the
-        // messages that the actor will not handle are released first, for its next instance if it has one.
+        // The work that handlers have begun with `cx.then` must finish first. That may take a while, so the unhandled
+        // messages are passed on now.
         state.leave_messages_to_next_instance();
         Err(finish_continuations(actor, state.cx(), reason).await)
     }

@@ -45,6 +45,8 @@ pub(crate) enum CallRole {
     /// The program gets the outcome, so everything is recorded.
     Final,
     /// The caller sends the call to another instance after `NoProc`, so that is no failure.
+    ///
+    /// A handler can also return `NoProc` itself. That error is changed to `Down`, because a retry would run the handler twice.
     RetriedAfterNoProc,
     /// The call is one attempt of a [`RefCall`](crate::RefCall), which records its own duration and outcome.
     Attempt,

@@ -40,7 +40,7 @@ const IDLE_SLOTS_MAX: usize = 32;
 pub(super) struct State {
     /// How many messages were ever accepted and not evicted.
     pub(super) pushed: u64,
-    /// The room that the last check has found.
+    /// How far `pushed` may grow before a sender must check the capacity again.
     pub(super) known_room: KnownRoom,
     /// Whether the actor has found the queue empty, so that the next sender must wake it.
     pub(super) is_actor_waiting: bool,
@@ -171,8 +171,9 @@ impl State {
         }
     }
 
-    /// Whether the room that the last check has found is not used up yet. This spares a sender from reading `handled` to test
-    /// `pushed - handled < capacity`: the actor writes that counter for every message.
+    /// Whether the mailbox is known to have room, from the last check of its capacity.
+    ///
+    /// An exact check must read `handled`, which is slow, because the actor writes that counter for every message.
     #[inline]
     pub(super) fn has_known_room(&self) -> bool {
         self.pushed < self.known_room.check_at

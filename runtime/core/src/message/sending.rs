@@ -30,7 +30,8 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
-        // A pid that stands for a key or a name casts through its router, which follows the actor when it moves.
+        // `Via::cast` sends to a name or a key by passing its closure a temporary pid. That pid casts through a router, which
+        // finds the actor that currently has the name or the key.
         if let Some(router) = self.redirect() {
             return router.cast(&mut Typed::<A>::new(message));
         }
@@ -58,8 +59,6 @@ impl<A: Actor> Pid<A> {
     /// If the future is dropped early, the message is not sent.
     #[inline]
     pub fn cast_wait(&self, message: A::Message) -> impl Future<Output = Result<(), CastError>> {
-        // `redirect` does not apply. A pid has one only while it is lent to the synchronous closure of `Via::cast`, which can
-        // neither await this future nor return it.
         self.locality().cast_wait(message)
     }
 
@@ -78,11 +77,11 @@ impl<A: Actor> Locality<A> {
         // A sender that always finds room must still yield from time to time.
         consume_budget().await;
         if is_thread_killed() {
-            // An actor with its own thread notices a kill only between polls.
+            // The sender is an actor with its own thread, and has been killed. It must yield for the kill to take effect.
             tokio::task::yield_now().await;
         }
 
-        // The wait is boxed, so that a cast that finds room, as nearly all do, neither builds nor holds its future.
+        // Nearly all casts find room, and return here. The future that waits is boxed, to keep this one small.
         let waiting = match self {
             Self::Local(cell) => match cell.try_push(message) {
                 Ok(()) => return Ok(()),
@@ -110,11 +109,11 @@ pub(crate) fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<()
 
 /// Encodes a cast, and queues it for the actor's node.
 ///
-/// This is not inlined, so that it is compiled once, and a local waiting cast needs no large stack frame.
+/// This is not inlined, so that it is compiled once, and its large stack frame does not slow down local casts.
 #[inline(never)]
 pub(crate) fn cast_remote(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     if to.is_local() {
-        // A pid of this node lacks a mailbox only if its actor has exited or is of another type.
+        // A pid of this node gets here only if no mailbox was found for it: its actor has exited, or is of another type.
         return Err(CastError::NoProc);
     }
 

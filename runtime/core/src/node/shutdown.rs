@@ -105,7 +105,7 @@ impl Node {
         }
 
         if let Some(phase) = self.0.progress.phase() {
-            let _ = self.0.progress.cut_off_phase.set(phase);
+            let _ = self.0.progress.late_phase.set(phase);
             let step = *self.0.progress.step.lock();
             tracing::warn!(node = %self.name(), phase, step, "the shutdown has reached its deadline, so its remaining work is lost: allow more time");
         }

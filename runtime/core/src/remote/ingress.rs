@@ -49,16 +49,17 @@ pub struct SessionIngress {
     peer: Arc<Peer>,
     /// Whether the peer is a hidden node, such as a shell.
     hidden: bool,
-    /// Cleared by the first call of `down`.
+    /// Becomes `false` when the transport reports that the session has ended.
     is_open: Mutex<bool>,
 }
 
 impl SessionIngress {
     /// Dispatches an envelope of any kind.
     ///
-    /// `fingerprint` describes a method's types on the sender, to detect incompatible builds. `wakes` collects the callers
-    /// whose replies have arrived, so that they are woken together. In a header, `to` and `from` identify actors on their
-    /// nodes, and `call` pairs a request with its reply.
+    /// - `fingerprint` describes a method's types on the sender, to detect incompatible builds.
+    /// - `wakes` collects the callers whose replies have arrived, so that they are woken together.
+    ///
+    /// In a header, `to` and `from` are the serial numbers of actors, and `call` pairs a request with its reply.
     #[expect(clippy::too_many_lines, reason = "one arm for each kind of envelope")]
     pub(super) fn on_header(
         &self,
@@ -158,12 +159,17 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // Prefixes of another header.
+            // These wrap another envelope. `remote/batch.rs` unwraps it first, so they never get here.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
-            | Header::Followed { .. }
-            | Header::Checked => on_leftover_prefix(&header)?,
+            | Header::Followed { .. } => {}
+
+            // This tag announces a fingerprint. It is removed together with that, so it gets here only in a malformed envelope.
+            Header::Checked => {
+                let why = "received a message whose header announces a schema fingerprint that is missing";
+                return Err(ProtocolViolation(why.to_owned()));
+            }
         }
         Ok(())
     }
@@ -263,13 +269,4 @@ impl SessionIngress {
     fn named(&self, name: &str) -> Option<Arc<dyn AnyCell>> {
         self.node.cell(self.node.whereis(name)?.serial())
     }
-}
-
-/// `remote/batch.rs` removes or rejects the prefixes of a header. Only a `Checked` without its fingerprint can remain.
-fn on_leftover_prefix(prefix: &Header) -> Result<(), ProtocolViolation> {
-    if matches!(prefix, Header::Checked) {
-        let why = "received a message whose header announces a schema fingerprint that is missing";
-        return Err(ProtocolViolation(why.to_owned()));
-    }
-    Ok(())
 }

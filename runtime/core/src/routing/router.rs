@@ -1,13 +1,14 @@
 //! The router of one address, and its decision to send a cast at once or to queue it.
 //!
 //! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
-//! router binds to the current instance, and sends casts straight to it. While there is none, it queues them, and a
-//! background task, the [driver](super::driver), finds the next instance and sends them in order.
+//! router asks a *locator* where the current instance is, and remembers the answer as its *binding*. It then sends casts straight
+//! to that instance. While there is none, it queues them, and a background task, the [driver](super::driver), finds the next
+//! instance and sends them in order.
 //!
 //! If a sender sends A and then B, B must not overtake A. There are three ways in which A can be delayed, and a rule for each:
 //! 1. A is in the queue. So while the driver is at work, B joins the queue too, even if an instance is known.
 //! 2. A is a cast on its way to another node, which sends it back if the instance has exited. So the router binds to the next
-//!    instance only when it is *settled*: all earlier casts are known to be in a mailbox.
+//!    instance only when the other node has confirmed that no cast will come back.
 //! 3. A is a call, which is normally retried if the instance exits before handling it. But B may have reached the next instance
 //!    by then. So once B is sent, A fails with `NoProc` instead of being retried.
 
@@ -47,7 +48,7 @@ pub(crate) struct Router {
     pub(super) key: Arc<str>,
     /// How many instances the address has.
     pub(super) mode: Mode,
-    /// The current instance, and the queue of messages that wait for one.
+    /// The binding, and the queue of messages that wait for one.
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     cast_state: OnceLock<CastState>,
@@ -55,7 +56,7 @@ pub(crate) struct Router {
     pub(super) call_state: CallState,
 }
 
-/// The state machine that applies rules 1 and 2.
+/// The binding and the queue of a router. `Route` is generic only so that its tests can use simpler types.
 pub(super) type ActiveRoute = Route<
     // The current instance, and where it was found.
     Arc<Binding>,
@@ -111,6 +112,7 @@ impl Router {
         let accepted = match sent {
             Ok(()) => Ok(()),
             Err(Unsent::Unavailable) => self.enqueue(message),
+            // Queueing this cast would hide the backpressure from its sender.
             Err(Unsent::Full) => Err(CastError::Overloaded),
             Err(Unsent::Undeliverable(error)) => Err(error),
         };
@@ -148,21 +150,21 @@ impl Router {
         sent
     }
 
-    /// Locks the route, drops an outdated binding, and binds to the current instance if that needs no waiting.
+    /// Locks the route, and updates it if the actor has restarted or moved. This never waits, so the route may end up unbound.
     pub(super) fn lock_and_rebind(&self) -> MutexGuard<'_, ActiveRoute> {
         let mut route = self.route.lock();
         let locator = &self.context.locator;
-        if let Some(binding) = route.binding()
-            && !locator.is_current(&self.key, &binding.location)
-        {
+
+        if let Some(binding) = route.binding() {
+            if locator.is_current(&self.key, &binding.location) {
+                return route;
+            }
             route.unbind();
         }
 
-        // The route stays unbound while an earlier cast may still come back (rule 2).
-        if route.binding().is_none()
-            && route.try_settle(Receipt::is_confirmed)
-            && let Some(location) = locator.locate_now(&self.key)
-        {
+        // A cast to the previous instance may still come back. If so, it must reach the next instance first (rule 2).
+        let have_all_casts_arrived = route.try_settle(Receipt::is_confirmed);
+        if have_all_casts_arrived && let Some(location) = locator.locate_now(&self.key) {
             route.bind(self.new_binding(location));
         }
         route
@@ -216,7 +218,7 @@ impl Drop for Router {
             fixed.on_dropped(&self.context.node);
         }
 
-        // The node lists each router that has cast, so that it can find their queues.
+        // The first cast has registered the router with the node, so that a shutdown can find its queue.
         if let Some(cast_state) = self.cast_state.get() {
             self.context.unregister(cast_state.id);
         }

@@ -2,8 +2,10 @@
 //!
 //! A phase runs the runtime's own step, and then the registered ones in the order of their names.
 //!
-//! Nothing in this file limits their time. `shutdown/drain.rs` cuts off each phase of the drain when the [`Schedule`] says so,
-//! and `enforce_deadline` in `shutdown.rs` applies the deadline of the whole shutdown.
+//! The first five phases are the *drain*, in which the node finishes its work while its actors still run. Two time limits apply,
+//! which the callers of `run_phase` enforce:
+//! - If a phase of the drain takes too long, it is abandoned, and the next phase begins.
+//! - If the whole shutdown reaches its *deadline*, the remaining actors are killed.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -16,17 +18,16 @@ use crate::ordered::OrdMap;
 use crate::proto::stop::Schedule;
 use crate::remote::carrier::BoxFuture;
 
-/// The phases of a shutdown, in order. Those before [`Phase::Actors`] are the drain, which runs only if the node has a drain
-/// time. `Node::end_requests` may precede them all.
+/// The phases of a shutdown, in order. A node without `drain_within` skips the drain, and begins with [`Phase::Actors`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// Other nodes stop picking this one, and its actors handle the messages that they have received.
+    /// The actors handle the messages that they have received. Other nodes stop choosing this one for new work.
     Finish = 1,
     /// Actors leave their groups, and work moves to other nodes. The node still accepts all calls.
     Move,
     /// The peers learn which names and groups the node has given up.
     Confirm,
-    /// Background work finishes. It can take long, so the node still accepts all calls.
+    /// Running jobs finish. They can take long, so the node still accepts all calls.
     Tasks,
     /// New calls from other nodes fail. The accepted work finishes, and singletons move to their standbys.
     Refuse,
@@ -34,13 +35,13 @@ pub enum Phase {
     Actors,
     /// Queued casts reach their receivers.
     Deliver,
-    /// Successors receive the handoff state.
+    /// The state that actors have left for their successors reaches the nodes of those successors.
     Handoff,
     /// The peers stop sending casts. This is the last phase in which the node's services work for other nodes.
     Peers,
     /// The services send their last changes and stop, and the sessions close.
     Services,
-    /// Data is saved. A step of this phase must need no actor, so that it works even if the services have failed.
+    /// Data is saved. The services have stopped by now, so a step of this phase cannot use any actor.
     Save,
     /// All actors that are left stop.
     Cleanup,
@@ -54,11 +55,10 @@ const NAMES: [&str; Phase::Cleanup as usize] = [
     "services", "save", "cleanup",
 ];
 
-/// A step of a phase. It is a plain function, so it cannot keep its node in memory.
+/// A step of a phase. It is not a closure, because one that captured its node would form a reference cycle.
 type Step = fn(Node) -> BoxFuture<'static, ()>;
 
-/// The registered steps. The node stores them among its extensions, which it drops at [`Phase::Released`], so no step
-/// begins after that.
+/// The registered steps. The node stores them as an *extension*, a value that is looked up by its type.
 #[derive(Default)]
 struct Steps(Mutex<OrdMap<StepKey, Step>>);
 
@@ -76,9 +76,9 @@ pub(in crate::node) struct Progress {
     reached: AtomicU8,
     /// The name of the latest step, which the log shows if time runs out.
     pub(in crate::node) step: Mutex<&'static str>,
-    /// The phase that the deadline has cut off.
-    pub(in crate::node) cut_off_phase: OnceLock<&'static str>,
-    /// Whether the drain is so late that it sends casts back to other nodes.
+    /// The phase that was running at the deadline.
+    pub(in crate::node) late_phase: OnceLock<&'static str>,
+    /// Set when the drain is nearly out of time. New casts from other nodes are then sent back, where that is possible.
     pub(super) returns_casts: AtomicBool,
     /// Decides how much of the shutdown time each phase may use.
     pub(in crate::node) schedule: Mutex<Schedule>,
@@ -101,11 +101,9 @@ impl Progress {
 }
 
 impl Node {
-    /// Registers a step for a phase of the shutdown, in place of any step of that phase with the same name. The log shows the
-    /// name if the step runs out of time.
+    /// Registers a step for a phase of the shutdown. It replaces any step of that phase with the same name.
     ///
-    /// The phase ends when its steps have, or, in the drain, when its time is up. A step is skipped if it is registered after
-    /// the runtime's own step of that phase has ended, or if an earlier step of its phase uses up that time.
+    /// Register it before the phase begins, or it may not run. The log shows `name` if the step runs out of time.
     #[doc(hidden)]
     pub fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
         self.extension(Steps::default).0.lock().insert(StepKey { phase, name }, step);
@@ -121,11 +119,11 @@ impl Node {
         *self.0.progress.step.lock() = "runtime";
         runtime_step.await;
 
+        // There are no steps if none was registered, or if the deadline has ended the shutdown.
+        let Some(registered) = self.find_extension::<Steps>() else { return };
+
         // The steps are copied, because no lock may be held while they run.
-        let steps = match self.find_extension::<Steps>() {
-            Some(steps) => steps.0.lock().clone(),
-            None => return,
-        };
+        let steps = registered.0.lock().clone();
         for (key, step) in steps {
             if key.phase == phase {
                 *self.0.progress.step.lock() = key.name;
@@ -141,11 +139,10 @@ impl Node {
         before < phase as u8
     }
 
-    /// Returns the name of the phase that the deadline of [`Node::shutdown_within`] has cut off, if any. The end of the drain
-    /// time does not count, because the remaining phases still run.
+    /// If the shutdown has missed the deadline of [`Node::shutdown_within`], returns the name of the phase that was running.
     #[doc(hidden)]
     #[must_use]
     pub fn late_phase(&self) -> Option<&'static str> {
-        self.0.progress.cut_off_phase.get().copied()
+        self.0.progress.late_phase.get().copied()
     }
 }
