@@ -1,4 +1,5 @@
-//! Appends the messages that have arrived together from another node, so that they share one lock and one wake-up.
+//! Appends messages from another node to a mailbox. For messages that have arrived together, the mailbox is locked only once,
+//! and the actor is woken at most once.
 
 use super::{Arrival, Item, Locked, Mailbox, Verdict};
 use crate::mailbox::queue::Queue;
@@ -6,8 +7,8 @@ use crate::panics::discard;
 
 /// Decoded messages that are about to enter a mailbox.
 ///
-/// Each call arrives alone, so the first message needs no allocation. As in a [`Queue`], a panic in the `Drop` of a message
-/// is caught.
+/// The first message is stored inline, so that a call, which is always delivered alone, needs no allocation here. As in a
+/// [`Queue`], a panic in the `Drop` of a message is caught.
 pub(crate) struct Arrived<M> {
     first: Option<Item<M>>,
     rest: Queue<Item<M>>,
@@ -27,8 +28,8 @@ impl<M: Send + 'static> Mailbox<M> {
             return Verdict::Go;
         }
 
-        // A method with a guard is full once the actor may postpone no more of its messages. The sending node must then
-        // pause that method, even if the mailbox has room.
+        // A method can have a guard, which postpones its messages until a condition holds. The method is *full* once no more
+        // of its messages may be postponed. The sending node must then pause that method, even if the mailbox has room.
         let has_full_methods = state.has_full_methods();
         let mut full_methods = Vec::new();
         while let Some(item) = messages.pop() {

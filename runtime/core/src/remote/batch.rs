@@ -1,4 +1,7 @@
-//! Delivers envelopes that arrive together, so that consecutive casts to one receiver share one lookup.
+//! Delivers the envelopes (encoded messages) that arrive from another node to their receivers.
+//!
+//! A *batch* consists of the envelopes that arrived together on one *lane*, an ordered stream within a session. A *run*
+//! is a series of consecutive casts to the same actor. The actor is looked up only once for the whole run.
 
 use bytes::Bytes;
 
@@ -68,14 +71,15 @@ impl Batch<'_> {
     ///
     /// # Errors
     /// Fails if an envelope cannot be decoded, or refers to something that this session does not know. The envelopes
-    /// before it have been delivered. A payload that cannot be decoded is not a protocol violation, and is answered
-    /// instead.
+    /// before it have been delivered. A payload that cannot be decoded is not a protocol violation: only its own message
+    /// fails.
     pub fn deliver_all<'e>(
         &mut self,
         envelopes: impl IntoIterator<Item = &'e [u8]>,
     ) -> Result<(), ProtocolViolation> {
         let mut run = CastRun::default();
-        // Casts, calls and replies bypass the admission of envelopes.
+        // A node that does not trust its peers must check whether each envelope is allowed. The fast paths for casts,
+        // calls and replies skip that check, so such a node does not use them.
         let admits_all = self.session.node().only_callee().get().is_none();
 
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
@@ -113,8 +117,8 @@ impl Batch<'_> {
         }
     }
 
-    /// Delivers a call or a reply without the dispatch over all headers. One with a trace has another header, so it takes
-    /// the general path.
+    /// Delivers an envelope from a trusted peer, with a fast path for calls and replies. A traced message begins with a
+    /// different header, so it takes the general path, `deliver_one`.
     fn deliver_admitted(
         &mut self,
         check: Check<'_>,
@@ -141,6 +145,7 @@ impl Batch<'_> {
             return self.dispatch(header, check, tail);
         };
 
+        // `Followed` wraps a message whose work a draining node waits for. The token tracks when that work is done.
         let (check, envelope) = Check::split(tail);
         let (header, tail) = split(envelope)?;
         if !header.has_trace() && header.context().is_none() {

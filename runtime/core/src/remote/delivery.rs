@@ -1,4 +1,8 @@
 //! Decodes messages from other nodes, and puts them into the actor's mailbox.
+//!
+//! A full mailbox normally still accepts these messages, and the returned `Verdict` asks for the sending node to be *paused*:
+//! that node must stop sending to this receiver. Nobody is paused for a group's broadcast, or if the actor's overflow policy
+//! drops messages. In those cases, the overflow policy applies to each message.
 
 use std::sync::Arc;
 
@@ -20,7 +24,7 @@ use crate::routing::dead_letters::DeadLetterReason;
 
 const LOG_TARGET: &str = "starlings_runtime::life::arrival";
 
-/// Ends the text of the error for a message whose key the actor lacks.
+/// The end of the error text for a message to a method that the actor does not have.
 pub(crate) const NO_SUCH_METHOD: &str =
     "has no method with this name and signature on the receiving node";
 
@@ -28,7 +32,8 @@ pub(crate) const NO_SUCH_METHOD: &str =
 #[derive(Clone, Copy)]
 pub(crate) struct EncodedMessage<'a> {
     pub(crate) key: MethodKey,
-    /// The method's schema check. It is empty if the sender has already compared it with this node's greeting.
+    /// Hashes of the method's types, which show whether both nodes define the method alike. The check is empty if the sender
+    /// has already compared it with the methods that this node announced when the session opened.
     pub(crate) check: Check<'a>,
     pub(crate) payload: &'a [u8],
 }
@@ -37,15 +42,15 @@ pub(crate) struct EncodedMessage<'a> {
 pub(crate) struct Delivery<'a> {
     source: Source<'a>,
     casts: &'a [EncodedMessage<'a>],
-    /// Set if the only message is a call.
+    /// The reply handle, if this delivery is a call. `casts` then holds only that call.
     back: Option<RemoteReply>,
-    /// The receiver that the peer is told to pause if the mailbox is full. Without one, the overflow policy applies.
+    /// The receiver to which the peer must stop sending if the mailbox is full. If `None`, the overflow policy applies.
     paused: Option<ReceiverKey>,
     /// Called for each message that is not accepted.
     on_refused: &'a mut dyn FnMut(CallError),
 }
 
-/// Decodes the arguments of the method with this index, and keeps the message.
+/// A callback that decodes a message's arguments with the decoder at the given index, and stores the message.
 type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
 
 impl<A: Actor> ActorCell<A> {
@@ -59,7 +64,7 @@ impl<A: Actor> ActorCell<A> {
         });
 
         let Some(key) = delivery.paused else {
-            // Such a delivery has a single message, to which the overflow policy applies.
+            // A delivery that cannot pause its sender has a single message, to which the overflow policy applies.
             if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
                 && let Err(refused) = self.offer(message, delivery.origin(bytes))
@@ -84,7 +89,8 @@ impl<A: Actor> ActorCell<A> {
 }
 
 impl Delivery<'_> {
-    /// A broadcast reaches its members from their own node, whichever node has sent it.
+    /// Tells broadcasts from other messages. The source of a broadcast is always the local node, which passes it to the
+    /// group's local members even if another node has sent it.
     #[inline]
     fn origin(&self, bytes: usize) -> Origin {
         if self.source.from.is_own() {
@@ -94,7 +100,7 @@ impl Delivery<'_> {
         }
     }
 
-    /// Decodes the messages, and returns their size.
+    /// Decodes the messages, and returns the number of bytes that count against the mailbox's limit.
     fn decode(&mut self, actor: &ActorType, keep: Decode<'_>) -> usize {
         decoding::decode_from(self.source, || {
             // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
@@ -118,8 +124,9 @@ impl Delivery<'_> {
 }
 
 impl dyn ActorRecord {
-    /// Decodes and enqueues casts, in order. Casts that do not decode are counted and dropped. Without a receiver to pause,
-    /// so are those that find the mailbox full.
+    /// Decodes and enqueues casts, in order. Casts that cannot be decoded are counted and dropped.
+    ///
+    /// If `to` is `None`, the sender cannot be paused, so casts that overflow the mailbox are counted and dropped too.
     pub(crate) fn take_casts(
         &self,
         source: Source<'_>,
@@ -225,7 +232,7 @@ impl dyn ActorRecord {
     }
 }
 
-/// Decodes a cast that is not addressed to a mailbox, because a peer has returned it or it comes from a backlog.
+/// Decodes a cast without putting it into a mailbox. The cast was returned by a peer, or comes from a backlog of messages.
 pub(crate) fn decode_cast(
     actor: &ActorType,
     node: &Node,
@@ -253,7 +260,8 @@ fn decode(
     };
 
     let Resolved { mut index, encoding, arguments } = resolved;
-    // The positional decoders of an actor or interface follow its declared ones.
+    // Each method has two decoders: one for its declared encoding, and one that reads the arguments by position. An actor or
+    // interface lists all its declared decoders first, and then the positional decoders.
     index += first * DECODERS_PER_METHOD;
     if encoding == Encoding::Positional {
         index += (among.methods)().len();

@@ -1,4 +1,8 @@
-//! The operations of a [`Peer`] on envelopes that cannot be sent at once.
+//! Queues the envelopes (encoded messages) that a [`Peer`] cannot send at once.
+//!
+//! The peer's *route* holds the queue and the current session under one lock. An envelope is queued if no session is open,
+//! or if its sender already has envelopes in the queue. A *request* is an envelope that expects an answer, such as a call.
+//! Requests and stream items are also queued if their *lane*, one of the session's ordered streams, is busy.
 
 use std::sync::Arc;
 
@@ -20,7 +24,11 @@ use crate::remote::send_queue::Entry;
 use crate::remote::wire::CallRef;
 
 impl Peer {
-    /// Queues an envelope unless the session accepts it after all, and dials if that is necessary and allowed.
+    /// Queues an envelope, unless the session can accept it by now. Starts to connect if the peer is disconnected and
+    /// `options.dials` is set.
+    ///
+    /// `has_reserved_ref` says that the envelope contains a `Ref` to a pid or a process group, which release 0.1.4 cannot
+    /// use.
     pub(super) fn send_later(
         self: &Arc<Self>,
         options: SendOptions,
@@ -38,7 +46,7 @@ impl Peer {
             return Err(CastError::TooLarge { bytes: envelope.len(), bytes_max });
         }
 
-        // The limits count lengths, so spare capacity is released.
+        // The queue's limits count only the length of an envelope, so its spare capacity is released.
         let envelope = envelope.into_boxed_slice().into();
         let entry = Entry { options, envelope, since: Instant::now(), has_reserved_ref };
         self.change_route(|route| {
@@ -54,7 +62,8 @@ impl Peer {
                 }
                 State::Down => return Err(no_connection()),
                 State::Connecting(_) if !options.outlives_session => return Err(no_connection()),
-                // Requests can fail safely, whereas a refused signal or answer would close the session.
+                // The queue has no room for this signal or answer, and refusing it would close the session. The sender's
+                // queued requests can fail safely, so they are refused instead.
                 State::Up(_)
                     if options.class == Class::Forced && !route.queue.has_room_for(&entry) =>
                 {
@@ -91,7 +100,7 @@ impl Peer {
         Ok(Accepted { epoch: self.epoch(), is_queued: true })
     }
 
-    /// Handles the session accepting envelopes again, and first sends the queued ones.
+    /// Reopens the route when an idle session that was about to close stays open. The queued envelopes are sent first.
     pub(super) fn resumed(self: &Arc<Self>) {
         self.change_route(|route| {
             if let State::Holding(session) = &route.state {
@@ -128,7 +137,9 @@ impl Peer {
         self.route.read(|route| route.queue.len())
     }
 
-    /// Returns keys such that one envelope for each of them arrives after all casts that were accepted so far.
+    /// Returns the lane keys that are needed to flush the casts that were accepted so far.
+    ///
+    /// If the caller sends one envelope with each key, every such cast arrives before the last of those envelopes.
     pub(crate) fn keys_of_casts(&self) -> Vec<LaneKey> {
         // The queue is read first, because casts move from there to the session.
         let mut keys: Vec<_> = self.route.read(|route| {
@@ -143,7 +154,8 @@ impl Peer {
         keys
     }
 
-    /// Waits until a refused cast is worth retrying, because the receiver, the queue and the lane have had room.
+    /// Waits until a refused cast is worth retrying. It waits for room at the receiver, then in the queue, then in the
+    /// lane.
     pub(crate) async fn ready_on(&self, lane: LaneKey, to: ReceiverKey, method: MethodKey) {
         self.pauses.ready(to, method).await;
         self.route.ready(lane).await;
@@ -154,7 +166,7 @@ impl Peer {
         }
     }
 
-    /// Changes the route, and then does the work that the change has deferred.
+    /// Changes the route under its lock. Work that wakes other tasks is deferred until the lock is released.
     pub(super) fn change_route<T>(self: &Arc<Self>, change: impl FnOnce(&mut Route) -> T) -> T {
         let mut deferred = Vec::new();
         let outcome = self.route.change(|route| {

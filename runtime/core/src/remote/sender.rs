@@ -1,10 +1,14 @@
-//! Identifies the sender of an envelope, for ordering. Everything that one sender sends to one node stays in order,
-//! regardless of its kind, its size, and how its receiver is addressed. Envelopes from different senders are not
-//! ordered.
+//! Gives each sender a `LaneKey`, which keeps its envelopes (encoded messages) in order.
+//!
+//! A session between two nodes has several ordered streams, called *lanes*, and the key selects the lane. Envelopes with
+//! the same key stay in order, regardless of their kind, their size, and how their receiver is addressed. Envelopes with
+//! different keys are not ordered.
+//!
+//! The *service lane* is reserved for the built-in actors on the *service thread*, which the program cannot block.
 //!
 //! | sender | key |
 //! |---|---|
-//! | an actor: what its code sends, and what is sent on its behalf, even after it exits | its serial |
+//! | an actor: what its code sends, and what is sent on its behalf, even after it exits | its serial (its number on its node) |
 //! | any other task | its identity, hashed |
 //! | a thread outside of tasks | its identity, hashed |
 //! | a service for which several tasks send, one at a time | its name, hashed |
@@ -12,7 +16,7 @@
 //! | mailboxes that pause and resume their senders | one shared key |
 //! | closed mailboxes that return casts | one shared key |
 //! | any of these, to an actor on the service thread | the same, marked for the service lane |
-//! | an answer to such a call | the number of the call, which is marked too: so a long answer delays no other |
+//! | an answer to a call on the service lane | the call's number, also marked, so that a long answer delays no other |
 //!
 //! Two senders may share a key by chance, in which case each waits for the other's long messages.
 
@@ -37,30 +41,31 @@ pub(crate) use running::{AsActor, begin_inline, current_actor};
 mod tests;
 
 thread_local! {
-    /// Whether [`NUMBERS`] is set. Unlike that, it has no destructor, and so is cheap to read.
+    /// Whether [`NUMBERS`] is set. This flag is cheaper to read than `NUMBERS`, because it has no destructor.
     static HAS_NUMBERS: Cell<bool> = const { Cell::new(false) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
 
-/// Hashed before the id of a task, a thread or a stream, because all kinds of id start at 1. These are numbers because hashing a
-/// string would measurably slow down small messages.
+/// Tags that are hashed with the id of a task, a thread or a stream. All three kinds of id start at 1, so their keys would
+/// otherwise collide. The tags are numbers because hashing a string would measurably slow down small messages.
 const TASKS: u64 = 1;
 const THREADS: u64 = 2;
 const STREAMS: u64 = 3;
 
-/// Set in keys that are not the serial of an actor. Serials never get this high.
+/// This bit is set in keys that are not the serial of an actor. Serials never get this high.
 const NO_ACTOR: u64 = 1 << 63;
 
-/// Set in the keys of the service lane and in the numbers of its calls, and nowhere else.
+/// This bit is set only in the keys of the service lane, and in the numbers of the calls that are sent on that lane.
 const FOR_SERVICES: u64 = 1 << 62;
 
 impl LaneKey {
-    /// For `Pause` and `Resume`. A resume must not overtake its pause, and neither may wait behind the long messages of
-    /// the actor that it concerns.
+    /// The key for `Pause` and `Resume`, by which a mailbox applies backpressure. They share a key so that a resume cannot
+    /// overtake its pause. They do not use the actor's key, because they must not wait behind its long messages.
     pub(crate) const PAUSES: Self = Self(NO_ACTOR);
 
-    /// For returned casts, and for the answers to flushes, which must not overtake them.
+    /// The key for casts that a closed mailbox returns to their senders. The answer to a flush uses this key too: it
+    /// confirms that earlier casts were accepted or returned, so it must not overtake them.
     pub(crate) const RETURNS: Self = Self(NO_ACTOR | 1);
 
     /// One of the keys of the service lane.
@@ -86,7 +91,8 @@ impl LaneKey {
         Self::of_hash(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
 
-    /// The key for the items of a stream. With their actor's key, they would hold up its replies while they wait.
+    /// The key for the items of a stream. If the items used their actor's key, waiting items would delay the actor's
+    /// replies.
     pub(crate) fn of_stream(stream: CallRef) -> Self {
         Self::hashed(STREAMS, stream.0)
     }
@@ -145,8 +151,10 @@ impl LaneKey {
     }
 }
 
-/// While this exists, the tasks of this thread are numbered in the order in which they first send. A simulator needs
-/// this, because tokio's task ids depend on what other tests in the process do, and the lane of a message would too.
+/// While this guard exists, the tasks of this thread are numbered in the order in which they first send.
+///
+/// A task's key then comes from its number instead of its tokio id, which depends on what other tests in the process do. A
+/// simulator needs the numbers so that a message takes the same lane in every run.
 #[derive(Debug)]
 pub struct NumberedSenders(PhantomData<*const ()>);
 

@@ -1,4 +1,8 @@
-//! The callee's side of a call from another node, which answers the caller even if the actor drops its `Reply`.
+//! Answers a call from another node, even if the called actor (the *callee*) drops its `Reply`.
+//!
+//! Two parties share the state of the call. The *session reader* is the task that receives the call and puts it into
+//! the mailbox. The *reply handle* travels with the message, inside the `Reply`. The callee may use or drop the handle
+//! before the session reader has finished, so `ReplyState` decides which party answers.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -17,9 +21,9 @@ use crate::remote::evolving::COPY_WAS_READ;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::wire::{CallRef, Header};
 
-/// How long a call must have waited before the actor checks whether this node has stalled for long enough to lose the
-/// caller's session. 100 ms is shorter than any useful silent period, and lets most calls skip the lock that the check
-/// takes.
+/// If this node stalls for too long, the caller's node closes the session. The actor checks for such a stall only if a
+/// call has waited at least this long. 100 ms is shorter than any useful timeout for a silent peer, and lets most calls
+/// skip the lock that the check takes.
 const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 
 /// The reply handle of one call from another node.
@@ -34,12 +38,14 @@ pub(crate) struct RemoteCall {
     callee: Arc<dyn AnyCell>,
     arrived: Instant,
     deadline: Instant,
-    /// The value of [`Peer::breaks`] when the call arrived.
+    /// How many sessions with the peer had failed when the call arrived. If [`Peer::breaks`] has grown since then, the
+    /// call's session is lost.
     breaks: u64,
-    /// The number of the peer's cancellations when the call arrived.
+    /// How many calls the peer had cancelled when this call arrived.
     cancels: u64,
     state: Mutex<ReplyState>,
-    /// The encoding of the call, if only one of the two builds has `evolve`.
+    /// The encoding of the call, which the reply must match. It is set only if it is not the method's declared
+    /// encoding. That happens when one of the two builds may lack the actor's `evolve` option.
     encoding: OnceLock<Encoding>,
 }
 
@@ -122,7 +128,8 @@ impl RemoteCall {
             return true;
         }
 
-        // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
+        // Read `breaks` last. It is incremented before a lost session is removed, so it shows the loss even if the
+        // check above found no session.
         self.breaks != self.peer.breaks()
     }
 
@@ -150,7 +157,7 @@ impl RemoteCall {
     }
 
     fn refuse_by(&self, lane: LaneKey, error: CallError) {
-        // Peers from before `TooLarge` was added cannot decode it, and it is not meant for answers.
+        // `TooLarge` is not meant for answers, and older peers cannot decode it.
         let error = if matches!(error, CallError::TooLarge { .. }) {
             CallError::BadMessage(error.to_string())
         } else {
@@ -164,7 +171,8 @@ impl RemoteCall {
     /// Answers a call whose reply was dropped, once the callee's exit reason is known.
     fn refuse_on_exit(self: &Arc<Self>) {
         if self.deadline - self.arrived == NO_DEADLINE {
-            // The caller ignores the second answer, which follows when the actor exits.
+            // No timeout ends this call, so the caller must be answered even if the actor keeps running. If the actor's
+            // exit causes a second answer, the caller ignores it.
             let call = Arc::clone(self);
             ReplyDropped::send(&*self.callee, move |error| {
                 *call.state.lock() = ReplyState::Sent;
@@ -191,7 +199,8 @@ impl RemoteReply {
         *call.state.lock() = ReplyState::Sent;
 
         if failed.is_misleading() {
-            // This header tells the caller that a handler has had the call, so that it does not retry.
+            // The handler has returned an error that normally means that the call was not handled. This header tells
+            // the caller that the handler did run, so that the caller does not retry.
             let header = Header::HandlerError { call: call.number(), error: failed.error };
             let _ = call.peer.answer(lane, &header, &mut |_| Ok(()));
         } else {
@@ -227,7 +236,7 @@ impl Drop for RemoteReply {
     fn drop(&mut self) {
         let mut state = self.call.state.lock();
         match *state {
-            // The session reader sees this in `RemoteCall::enqueued`, or refuses the call itself.
+            // The session reader finds `Dropped` in `RemoteCall::enqueued`, or refuses the call itself.
             ReplyState::Arriving => *state = ReplyState::Dropped,
             ReplyState::Enqueued => {
                 *state = ReplyState::Dropped;

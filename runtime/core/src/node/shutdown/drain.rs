@@ -1,17 +1,21 @@
 //! Draining a node: before the shutdown stops any actor, the node stops accepting work and finishes the work in
 //! progress.
 //!
-//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Refuse`].
+//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Refuse`]. This file uses these terms:
+//! - A *singleton* runs on one node of the cluster. A *standby* on another node is ready to replace it.
+//! - A singleton or a keyed actor *moves* by exiting here, so that its *successor* can start on another node.
+//! - *Handoff state* is the state that an actor leaves for its successor.
+//! - Actors are *quiet* when they have finished the work that they had accepted.
 //!
-//! Ordinary actors keep running through all of them, so dependencies between them do not matter. A singleton with a
-//! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
-//! nodes leave their groups at once, and are drained when their supervisors stop them.
+//! Ordinary actors keep running throughout the drain, so dependencies between them do not matter. A singleton with a standby
+//! accepts calls until it moves, because the work that the node waits for may depend on it. Children that this node
+//! supervises on other nodes leave their groups at once, and are drained when their supervisors stop them.
 //!
-//! A refused call is retried only until its timeout, so a node must not refuse for as long as a job can take. The drain
-//! therefore closes admission only when the first messages and the jobs are done, or when the [`Schedule`] requires it.
+//! A refused call is retried only until its timeout, and a job can take much longer. The node therefore begins to refuse
+//! calls only when its jobs and the work from before the drain are done, or when the [`Schedule`] requires it.
 //!
-//! Keyed actors move first, because a moving actor may need a singleton on that node. A pool also moves before the wait
-//! for jobs, since it would keep starting calls.
+//! Keyed actors move before singletons, because a moving actor may need a singleton on the draining node. A job pool moves
+//! before the node waits for jobs, since the pool would otherwise keep starting calls.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -39,8 +43,8 @@ use crate::routing::first::first;
 
 const LOG_TARGET: &str = "starlings_runtime::node::leaving";
 
-/// For this long, keyed actors and singletons stay for the work under way, even if other nodes keep calling them. Most calls take
-/// less.
+/// How long the work in progress may delay the moves of keyed actors and singletons that other nodes keep calling. Most calls
+/// take less than 1 s.
 const SLOW_WORK_MIN: Duration = Duration::from_secs(1);
 
 /// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
@@ -186,7 +190,7 @@ impl Node {
         self.drain_phase(Phase::Move, withdraw).await;
         self.drain_phase(Phase::Confirm, self.wait_for_peer_acks()).await;
 
-        // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
+        // A singleton that is exempt from the drain only hands out work. It must move now, or new work would keep coming.
         let mut dispatchers = self.movable_singletons();
         dispatchers.retain(|cell| self.is_exempt_from_drain(cell));
         let tasks = async {
@@ -206,13 +210,14 @@ impl Node {
             self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
         }
 
-        // If the work was cut off, the singletons must not wait for the actors that stop before them.
+        // Singletons may still be here if the drain ran out of time. They begin to move now, instead of waiting for the
+        // actors that the shutdown stops before them.
         let mut singletons = self.movable_singletons();
         singletons.retain(|cell| !self.is_exempt_from_drain(cell));
         drop(self.hand_over(&singletons));
     }
 
-    /// Waits for the work that was under way when the drain began. It may need calls from other nodes.
+    /// Waits for the work that was in progress when the drain began. That work may depend on calls from other nodes.
     async fn finish_first_work(&self) {
         self.timeout(LINGER, pending::<()>()).await;
         self.0.requests.until_finished().await;
@@ -226,8 +231,9 @@ impl Node {
         self.wait_for_postponed(actors).await;
     }
 
-    /// Lets keyed actors and the members of groups stay for the rest of the accepted work, unless other nodes add to it, which only
-    /// later phases stop.
+    /// Waits for the rest of the accepted work, before keyed actors move and actors leave their groups.
+    ///
+    /// The wait ends early if another node sends more work, because only the later phases can stop that traffic.
     async fn finish_work_before_moves(&self) {
         if !self.nodes().is_empty() {
             let actors = self.program_actors();
@@ -235,8 +241,10 @@ impl Node {
         }
     }
 
-    /// Completes when the work under way is slow, and another node sends more to a keyed actor or a singleton. Only a move
-    /// stops those from accepting work, so the singletons that owe replies then begin to move.
+    /// Completes when another node sends a message to a keyed actor or a singleton after `SLOW_WORK_MIN` has passed.
+    ///
+    /// Such actors accept new work until they move, so waiting longer may not help. Singletons that have a standby and still
+    /// owe replies begin to move before this function returns.
     async fn until_moves_are_urgent(&self) {
         self.timeout(SLOW_WORK_MIN, pending::<()>()).await;
         let mut routed = self.program_actors();
@@ -250,7 +258,8 @@ impl Node {
         drop(self.hand_over(&routed));
     }
 
-    /// Waits for the work that has gone to other nodes. Singletons do not stay for it while other nodes use them.
+    /// Waits for the work that this node has sent to other nodes. If another node sends a message to a singleton with a
+    /// standby in the meantime, all such singletons begin to move.
     async fn finish_remote_work_before_refusing(&self) {
         let move_singletons = async {
             self.until_remote_message(&self.movable_singletons()).await;
@@ -260,7 +269,8 @@ impl Node {
         first(self.finish_remote_work(), move_singletons).await;
     }
 
-    /// Runs a phase until its limit, and returns whether it has finished. Even without any time, the phase is polled once.
+    /// Runs a phase until its time limit, and returns whether it has finished. `own` is the runtime's own step of the phase.
+    /// The phase is polled once even if the limit has already passed.
     async fn drain_phase(&self, phase: Phase, own: impl Future<Output = ()>) -> bool {
         let is_last = phase == Phase::Refuse;
         let limit: Limit = if is_last { Schedule::end_of_work } else { Schedule::end_of_admission };
@@ -298,10 +308,10 @@ impl Node {
         Some(names.join(", "))
     }
 
-    /// Waits until the program's actors are quiet, and hands over the singletons. Those accept calls until they move, so they
-    /// move earlier if other nodes keep giving them work.
+    /// Waits until the program's actors are quiet, and then moves the singletons. A singleton accepts calls until it moves,
+    /// so the singletons move earlier if other nodes keep giving them work.
     async fn finish_accepted_work(&self) {
-        // The reader of a session may just have admitted a call.
+        // A call from another node may just have been accepted, and not be in its mailbox yet.
         self.timeout(POLL_INTERVAL, pending::<()>()).await;
 
         let watched = self.movable_singletons();
@@ -321,7 +331,8 @@ impl Node {
 
         if self.has_remote_work() {
             self.finish_remote_work().await;
-            // What has come back may have left work that takes no token, such as the items of a stream.
+            // The other nodes may have caused local work that `finish_remote_work` does not track, such as the items of a
+            // stream.
             self.until_quiet(Scope::Node, &list, None).await;
         }
     }
@@ -339,7 +350,8 @@ impl Node {
         self.actors().into_iter().filter(|cell| self.has_standby(&**cell)).collect()
     }
 
-    /// Lets singletons answer the calls that they have accepted, and exit. The result waits for their exits.
+    /// Tells singletons to answer the calls that they have accepted, and then to exit. The returned future only waits for
+    /// their exits, so dropping it does not cancel the moves.
     fn hand_over(&self, singletons: &Members) -> impl Future<Output = ()> + use<> {
         let exited = all_exited(singletons);
         for cell in singletons.iter().filter(|cell| !cell.core().is_exiting()) {
@@ -402,7 +414,7 @@ impl Node {
         }
     }
 
-    /// Returns the program's actors: all but the node's built-in services, and those of extensions.
+    /// Returns the actors that the drain waits for: all except the node's services and the actors that are marked as exempt.
     fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
     }
