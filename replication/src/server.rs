@@ -1,10 +1,15 @@
-//! The actor of a service. It receives batches from the servers on other nodes, and sends the batches that are due.
+//! The *server* of a service: the actor through which the service talks to its counterparts on other nodes.
 //!
-//! Its two methods never change, so that nodes of different builds can talk. What may change is inside of the
-//! bytes: see [`crate::proto::batch`].
+//! A *service* is a replicated part of a node, such as a cache or a scope of process groups. Servers exchange *batches*,
+//! which are lists of encoded messages. While a service is *open*, it accepts commands and is announced to other nodes.
+//! Before it closes gracefully, it *leaves*: it sends its remaining data to its peers.
 //!
-//! An actor's type determines its threads and its lane. There are therefore two server types, which are identical on the
-//! wire.
+//! The server's two remote methods, `receive` and `ask`, never change, so that nodes of different builds can talk. Only
+//! the contents of the batches may change: see [`crate::proto::batch`].
+//!
+//! `Server` runs on the program's threads. `ServerApart` runs on the *service thread*, which the program cannot block.
+//! Two types are needed because an actor's type determines its threads, and the connection that carries its messages. The
+//! two types are identical on the wire.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,14 +25,14 @@ use starlings_runtime::{
 use crate::driver::Service;
 use crate::services::{LEAVE_MAX, Services, leave};
 
-/// Finds or creates a service on the node that its server starts on.
+/// The argument with which a server starts. It tells the server how to find or create its service on the node.
 #[derive(Clone)]
 pub struct Opening {
     open: Arc<Open>,
     lifetime: Lifetime,
 }
 
-/// What decides whether a node runs a service.
+/// Determines when a service opens and closes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lifetime {
     /// The service opens when its server starts, and closes when the server is stopped with `Shutdown`.
@@ -60,8 +65,10 @@ pub(crate) fn child_on(is_on_service_thread: bool, id: String, service: Arc<Open
     spec(Opening { open: service, lifetime: Lifetime::OfServer }).id(id).shutdown(leaving())
 }
 
-/// Like [`child`], for a service that is opened with [`open_service`] and closed with [`close_service`]. Starting or
-/// stopping this server does neither: while it is not running, the service accepts commands and sends nothing.
+/// Like [`child`], for a service that is opened with [`open_service`] and closed with [`close_service`].
+///
+/// Starting or stopping the server does not open or close the service. While the server is not running, an open service
+/// still accepts commands, but sends nothing.
 #[doc(hidden)]
 #[must_use]
 pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
@@ -75,8 +82,8 @@ pub fn open_service(node: &Node, service: &Arc<dyn Service>) {
     Services::of(node).open(service);
 }
 
-/// Makes the service of a [`detached_child`] refuse commands and leave gracefully. Its server must run until this
-/// returns.
+/// Makes the service of a [`detached_child`] refuse commands and leave gracefully. The service's server must keep running
+/// until this function returns.
 #[doc(hidden)]
 pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
     leave(node, std::slice::from_ref(service)).await;
@@ -86,8 +93,8 @@ pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
 /// Starts a child among the built-in services of a running node, with its id prefixed by `added/`. Does nothing if that
 /// child is already running.
 ///
-/// The child is stopped after the program's actors, while the sessions are still up. If it fails repeatedly, the node
-/// shuts down.
+/// The child is stopped after the program's actors, while the node is still connected to its peers. If the child fails
+/// repeatedly, the node shuts down.
 ///
 /// # Errors
 /// Any [`StartChildError`]; the child does not run.
@@ -97,7 +104,7 @@ pub async fn start(node: &Node, child: ChildSpec) -> Result<(), StartChildError>
     let child = child.id_within("added/");
 
     if node.is_closing() {
-        // A service that started this late could be missed when the node's services leave.
+        // Start nothing during a shutdown. A new service could miss the moment at which all services are told to leave.
         let children = system.which_children().await.map_err(|_| StartChildError::NoSupervisor)?;
         let runs = children.iter().any(|info| child.has_id(&info.id) && info.pid.is_some());
         return if runs { Ok(()) } else { Err(StartChildError::Failed(SpawnError::ShuttingDown)) };
@@ -119,7 +126,8 @@ pub const fn leaving() -> Shutdown {
     Shutdown::After(LEAVE_MAX.saturating_add(Duration::from_secs(5)))
 }
 
-/// Sends a batch of the program's own traffic to a service of another node.
+/// Sends a batch to a service on another node, on behalf of the program. Unlike a batch of background replication, a
+/// batch that is lost on its way is counted as a lost cast of the program.
 ///
 /// # Errors
 /// As [`On::cast_named`](starlings_runtime::On::cast_named).
@@ -152,10 +160,12 @@ pub async fn ask(
 pub(crate) struct Address<'a> {
     pub(crate) name: &'a str,
     pub(crate) is_on_service_thread: bool,
+    /// Whether the service limits its own bytes in flight, so that a full connection need not refuse its batches. The
+    /// flag applies only on the service thread.
     pub(crate) has_flow_control: bool,
 }
 
-/// Sends a batch of replication messages as background traffic.
+/// Sends a batch of replication messages as background traffic, which neither opens a connection nor keeps one open.
 pub(crate) fn send(
     node: &Node,
     to: &NodeId,
@@ -215,7 +225,7 @@ async fn call_named<A: Actor>(
     call(server).await
 }
 
-/// Tells the server that there is something to do.
+/// Wakes the server, so that it runs its service and sends the batches that are due.
 #[derive(Debug)]
 pub(crate) struct Poked;
 
@@ -283,7 +293,8 @@ server!(
     ServerApart, service_thread = true
 );
 
-/// Makes a service leave before its server stops gracefully. Meanwhile the server keeps sending and receiving.
+/// Intercepts the request to stop a server. If the reason is `Shutdown`, the service leaves first, while the server can
+/// still send and receive for it.
 fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
     let own = node.clone();
     let stopped = server.clone();
@@ -293,7 +304,8 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
         own.run(async move {
             if reason == ExitReason::Shutdown {
                 if node.is_leaving() && is_system_child(&node, &stopped) {
-                    // The first server that the node stops makes all services leave, so that they share one deadline.
+                    // The node is shutting down, and stops its servers one by one. The first server makes all services
+                    // leave at once, so that they share one deadline.
                     Services::of(&node).leave().await;
                 } else {
                     leave(&node, &[service]).await;

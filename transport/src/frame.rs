@@ -1,4 +1,7 @@
-//! Frames: the format of envelopes in the byte stream of a lane.
+//! Writes and parses frames, the units in which data travels on a lane (one ordered byte stream of a session).
+//!
+//! A frame's `seq` is its sequence number on the lane, and its `kind` says what the body holds. A frame of the kind
+//! `Envelopes` holds one or more *envelopes*, which are encoded messages. A frame is *packed* if its body is compressed.
 //!
 //! ```text
 //!   0        4        8    9
@@ -18,7 +21,8 @@ use crate::wire::FrameKind;
 #[cfg(test)]
 mod tests;
 
-/// The maximum size in bytes of an envelope that shares a frame with others. Longer envelopes use the bulk lane.
+/// The maximum size in bytes of an envelope that shares a frame with others. Longer envelopes are split into fragments,
+/// and travel on a separate lane, the bulk lane.
 pub const ENVELOPE_BYTES_MAX: usize = 64 << 10;
 
 /// The size in bytes at which a frame is full and takes no more envelopes.
@@ -30,8 +34,8 @@ pub const FRAME_BYTES_MAX: usize = 128 << 10;
 
 const _: () = assert!(FRAME_BYTES_FULL + ENVELOPE_BYTES_MAX + VARINT_BYTES_MAX <= FRAME_BYTES_MAX);
 
-/// The number of bytes that a reader requests from the socket at once. Large enough for thousands of small frames per
-/// system call, small enough for a buffer per lane.
+/// The size in bytes to which a reader's requests to the socket grow. It is large enough for thousands of small frames
+/// per system call, and small enough that each lane can have its own buffer.
 pub const READ_BYTES: usize = 128 << 10;
 
 /// The initial read size in bytes, used until a read fills the buffer. It is small because most lanes of a large
@@ -87,7 +91,7 @@ fn header_of(body_bytes: usize, [s0, s1, s2, s3]: [u8; 4], kind: u8) -> [u8; HEA
 /// The bit of the kind's byte that marks a compressed body.
 pub(crate) const PACKED: u8 = 0x80;
 
-/// The header of a frame whose body was compressed to this many bytes.
+/// Returns the header for a compressed body of `body_bytes` bytes. `raw` is the frame's header before compression.
 pub(crate) fn packed_header(raw: &[u8; HEADER_BYTES], body_bytes: usize) -> [u8; HEADER_BYTES] {
     let [.., s0, s1, s2, s3, kind] = *raw;
     header_of(body_bytes, [s0, s1, s2, s3], kind | PACKED)
@@ -175,9 +179,9 @@ impl<'a> Iterator for Envelopes<'a> {
 #[derive(Debug)]
 pub(crate) struct Frames {
     bytes: Vec<u8>,
-    /// Everything before this index has been returned.
+    /// The index in `bytes` of the first frame that `next` has not returned yet.
     at: usize,
-    /// Bytes that are requested at once.
+    /// The number of bytes to request in one read. It grows up to `READ_BYTES` as reads fill the buffer.
     read_bytes: usize,
 }
 
@@ -216,8 +220,8 @@ impl Frames {
         parse(frame).map(Some)
     }
 
-    /// The frame that is being received, with the received part of its body and the number of missing bytes.
-    /// `None` until its header has arrived.
+    /// Returns the partly received frame with as much of its body as has arrived, and the number of missing bytes.
+    /// Returns `None` until the frame's header has arrived.
     pub(crate) fn partial(&self) -> Result<Option<(Frame<'_>, usize)>, FrameError> {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
         let Some(length) = announced_length(rest)? else {
@@ -231,9 +235,12 @@ impl Frames {
         Ok(Some((parse(received)?, length.saturating_sub(received.len()))))
     }
 
-    /// Reads once into `into`, which lacks the last `missing` bytes of the partly received frame. Reads up to `ahead`
-    /// further bytes to see the next frame, and keeps those in this buffer, whose previous contents are discarded.
-    /// Returns the number of bytes read, or 0 at the end of the stream.
+    /// Reads once, and appends up to `missing` bytes of the partly received frame directly to `into`. Returns the total
+    /// number of bytes read, or 0 at the end of the stream.
+    ///
+    /// The caller must already have copied the start of the frame's data, because the bytes in `self` are discarded. The
+    /// read may continue up to `ahead` bytes past the end of the frame. Those bytes are kept in `self`, as the start of
+    /// the next frame.
     pub(crate) async fn fill_into(
         &mut self,
         from: &mut (impl AsyncRead + Unpin),
@@ -268,13 +275,14 @@ impl Frames {
             self.bytes.shrink_to(self.read_bytes);
         }
 
-        // The capacity doubles, so that a frame costs memory only as its bytes arrive.
+        // For a long frame, reserve only twice the bytes that have arrived. A peer then cannot make this node allocate
+        // memory merely by announcing a length.
         let capacity = frame_bytes.min(2 * partial).max(self.read_bytes);
         self.bytes.reserve_exact(capacity.saturating_sub(partial).max(1));
     }
 }
 
-/// Parses a frame without its length.
+/// Parses the bytes that follow a frame's length field.
 fn parse(frame: &[u8]) -> Result<Frame<'_>, FrameError> {
     let Some(([s0, s1, s2, s3, kind], body)) = frame.split_first_chunk() else {
         return Err(FrameError::TooShort(frame.len()));
@@ -286,7 +294,7 @@ fn parse(frame: &[u8]) -> Result<Frame<'_>, FrameError> {
     Ok(Frame { seq, kind, is_packed, body })
 }
 
-/// The length of the frame that begins here, if its length field has arrived.
+/// Returns the value of the length field at the start of `bytes`, or `None` if that field has not arrived completely.
 fn announced_length(bytes: &[u8]) -> Result<Option<usize>, FrameError> {
     let Some(length) = bytes.first_chunk() else {
         return Ok(None);

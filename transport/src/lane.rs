@@ -1,9 +1,13 @@
-//! The outgoing buffer of one lane: senders append to it, and its writer takes all of it at once.
+//! The outgoing buffer of a lane, which is one ordered byte stream of a session.
 //!
-//! Envelopes accumulate while a write is in flight, and the next write carries all of them, in shared frames. So a busy
-//! lane writes large batches without a timer, and an idle lane writes at once. A sender wakes the writer only when the
-//! writer is idle. If several senders are active, or one sends a stream of envelopes, the woken writer lets them run
-//! first; otherwise it would write the envelopes one by one.
+//! Senders append *envelopes* (encoded messages), which the buffer groups into numbered *frames*. The last frame is
+//! *open* while more envelopes can join it. The *writer* is the task that writes the lane to its socket. It takes the
+//! whole buffer at once, as one *batch*.
+//!
+//! Envelopes accumulate while a batch is being written, and the next batch carries all of them. So a busy lane writes
+//! large batches without a timer, and an idle lane writes at once. A sender wakes the writer only when the writer is
+//! idle. If several senders are active, or one sender sends many envelopes, the woken writer lets the senders run first;
+//! otherwise it would write the envelopes one by one.
 //!
 //! Senders do not write to the socket themselves, though that would save a wake-up: each send on an idle lane would
 //! cost its sender a system call, and nothing would ever be batched.
@@ -21,8 +25,10 @@ use crate::wire::FrameKind;
 #[cfg(test)]
 mod tests;
 
-/// The number of buffered bytes above which casts are refused. Requests have the same amount for themselves, and
-/// above it they wait, so neither kind can starve the other.
+/// The soft limit of a lane: the number of buffered bytes above which casts are refused.
+///
+/// Requests, such as calls and spawns, are counted separately against the same number, so casts and requests cannot
+/// starve each other. A request that finds its limit reached waits for room.
 ///
 /// The batch that is being written does not count. If it did, senders would stall while a full batch is written, and
 /// the writer would stall while the next one fills. With 512 KiB, both batches together fit into the cache of one core.
@@ -30,11 +36,12 @@ mod tests;
 /// slower.
 pub const LANE_BYTES_SOFT: usize = 512 << 10;
 
-/// The number of bytes not yet written to the socket above which the session ends with `Overflow`. Signals
-/// cannot be refused; a peer that lets 64 MiB of them pile up is not keeping up.
+/// The hard limit of a lane: the number of unwritten bytes above which the session ends with `Overflow`. Signals, such as
+/// exits, cannot be refused. A peer that lets 64 MiB of them pile up is not keeping up.
 pub const LANE_BYTES_HARD: usize = 64 << 20;
 
-/// The number of buffered bytes above which replies take the bulk lane, where one limit applies to replies of all sizes.
+/// The number of buffered bytes above which a lane refuses replies. The session then queues them on the bulk lane, which
+/// carries its long messages. Short and long replies are therefore subject to the same final limit.
 const REPLY_BYTES_SOFT: usize = LANE_BYTES_HARD / 8;
 
 /// The capacities in bytes that a lane's buffer grows through: for an idle lane, a lane with a few messages, a lane in
@@ -57,11 +64,11 @@ pub(crate) struct Lane {
 #[derive(Debug, Default)]
 struct Buffer {
     bytes: Vec<u8>,
-    /// The start of the last frame, if envelopes are still appended to it.
+    /// The index in `bytes` at which the open frame starts, if a frame is open.
     open_frame: Option<usize>,
     senders: Senders,
     casts: UnconfirmedCasts,
-    /// The part of `bytes` that requests take.
+    /// The number of buffered bytes that belong to requests.
     request_bytes: usize,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
@@ -81,8 +88,9 @@ struct Senders {
     has_several: bool,
 }
 
-/// The number of buffered envelopes from one sender that counts as a stream. Two would be too few: a sender that stops
-/// one actor and spawns the next sends two, and waiting for more would wake another worker for each spawn.
+/// The number of buffered envelopes from a single sender at which the writer expects more to follow. Two would be too
+/// few: a sender that stops one actor and spawns the next sends two envelopes. Waiting for more would then wake another
+/// worker thread for each spawn.
 const STREAM_ENVELOPES_MIN: u32 = 8;
 
 impl Senders {
@@ -101,7 +109,7 @@ impl Senders {
 enum Phase {
     #[default]
     Open,
-    /// The last frame is in the buffer.
+    /// The lane accepts nothing more, but the writer still writes the buffered frames.
     Finishing,
     Closed,
 }
@@ -114,7 +122,7 @@ pub(crate) enum AppendError {
     Overloaded,
     /// See [`Busy`](starlings_runtime::OutletError::Busy).
     Busy,
-    /// Like `Busy`, for the bulk lane.
+    /// Like `Busy`, but the request must wait for the bulk lane instead of its sender's usual lane.
     BulkBusy,
     /// See [`Closed`](starlings_runtime::OutletError::Closed).
     Closed,
@@ -133,10 +141,10 @@ pub(crate) enum AppendError {
 pub(crate) enum Work {
     /// Write this batch, then call [`Lane::written`].
     Write {
-        /// Whether the batch has envelopes from several senders, or a stream from one, so that waiting for more pays
-        /// off.
+        /// Whether the batch has several senders, or many envelopes from a single sender. More envelopes are then likely
+        /// to follow, so waiting for them pays off.
         is_busy: bool,
-        /// Whether requests have filled their share of the batch, so that more may be waiting.
+        /// Whether the requests in the batch reached their soft limit. If so, more requests may be waiting for room.
         was_full: bool,
     },
     /// Everything is written: end the stream.
@@ -189,7 +197,8 @@ impl Lane {
         Ok(())
     }
 
-    /// Appends a frame about the session itself. It is lost if the lane is full or has ended.
+    /// Appends a frame about the session itself, such as a heartbeat. The frame is lost if it would exceed the hard
+    /// limit, or if the lane has ended.
     pub(crate) fn append_frame(&self, kind: FrameKind, body: &[u8]) -> Result<(), AppendError> {
         let mut buffer = self.buffer.lock();
         buffer.admit(Urgency::Forced, body.len())?;
@@ -199,13 +208,15 @@ impl Lane {
         Ok(())
     }
 
-    /// Refuses envelopes with `Idle`, or accepts them again. Envelopes that were accepted before are written.
+    /// Sets whether new envelopes are refused with `Idle`. Envelopes that were already accepted are still written.
     pub(crate) fn freeze(&self, is_frozen: bool) {
         self.buffer.lock().is_frozen = is_frozen;
     }
 
-    /// Accepts nothing more, and appends a goodbye as the last frame if there is a body for it. The writer ends once
-    /// everything is written.
+    /// Ends the lane gracefully: it accepts nothing more, and the writer exits once everything is written.
+    ///
+    /// If `goodbye` is given, it becomes the body of a final `Goodbye` frame, which tells the peer why the session
+    /// closes.
     pub(crate) fn finish(&self, goodbye: Option<&[u8]>) {
         let mut buffer = self.buffer.lock();
         if buffer.phase == Phase::Open {
@@ -233,7 +244,7 @@ impl Lane {
         self.room.notify_waiters();
     }
 
-    /// Wakes the writer for work outside of this buffer.
+    /// Wakes the writer for work that is not in this buffer, such as a long message in the bulk lane's separate queue.
     pub(crate) fn wake_writer(&self) {
         self.work.notify_one();
     }
@@ -245,8 +256,8 @@ impl Lane {
         buffer.seq
     }
 
-    /// Takes the sequence number of a frame that the writer itself writes. `None` if the buffer has frames to
-    /// be written first, or the lane has ended.
+    /// Reserves a sequence number for a frame that bypasses the buffer, as the fragments of long messages do. Returns
+    /// `None` if the buffer has frames that must be written first, or if the lane has ended.
     pub(crate) fn next_seq(&self) -> Option<u32> {
         let mut buffer = self.buffer.lock();
         if buffer.phase != Phase::Open || !buffer.bytes.is_empty() {
@@ -277,8 +288,8 @@ impl Lane {
     /// do.
     pub(crate) fn take(&self, batch: &mut Vec<u8>) -> Option<Work> {
         batch.clear();
-        // Release the memory of a past burst. A busy lane, whose batches end a little above the soft limits, keeps the
-        // capacity that it needs.
+        // Release the memory of a past burst. Casts and requests can each fill a little more than the soft limit, so
+        // three times that limit leaves a busy lane the capacity that it needs.
         batch.shrink_to(3 * LANE_BYTES_SOFT);
 
         let mut buffer = self.buffer.lock();

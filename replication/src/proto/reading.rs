@@ -1,4 +1,11 @@
-//! The cursor of a node in the [feed](super::feed) of another one.
+//! Tracks how far this node has read the [feed](super::feed) of another node, and decides when to acknowledge it.
+//!
+//! The other node, the *origin*, publishes *facts*, which are keys with values. Its feed is the numbered log of changes
+//! to those facts, and arrives in batches. `Reading` decodes each batch, and the caller applies the changes to its local
+//! *copy* of the facts.
+//!
+//! A batch that starts beyond the copy's last change reveals a *gap*. Such a batch is not applied, and the next
+//! acknowledgement asks the origin to resend the missing changes.
 
 use std::time::Duration;
 
@@ -9,22 +16,25 @@ use super::batch::{Message, take_bytes, take_number};
 use super::feed::Span;
 use super::readers::Have;
 
-/// The number of received bytes after which changes are acknowledged at once: a quarter of the window.
+/// The number of received bytes after which changes are acknowledged at once. It is a quarter of the bytes that the
+/// sending node may have in flight without an acknowledgement.
 pub const ACK_BYTES: usize = 64 * 1024;
 
-/// Longest time until changes are acknowledged. Far below the time after which they are sent again, and long
-/// enough that a steady trickle costs few messages.
+/// The longest time for which an acknowledgement is delayed. It is far below the time after which unacknowledged changes
+/// are sent again, but long enough that a steady trickle of changes needs few acknowledgements.
 pub const ACK_WAIT: Duration = Duration::from_millis(200);
 const _: () = assert!(outlasts(RetryPolicy::BACKGROUND.first, ACK_WAIT));
 
-/// How far the copy of one node's facts has progressed in that node's feed.
+/// This node's position in the feed of one origin.
 #[derive(Debug, Default)]
 pub struct Reading {
+    /// The number of the last change that the copy includes.
     change: u64,
-    /// The last change of the other node when its first batch left.
+    /// The origin's latest change, as reported by the first batch that arrived. The copy is whole once it includes that
+    /// change.
     goal: Option<u64>,
-    /// The other node's last change when the oldest batch in the copy left. The copy never had a fact that was removed up to
-    /// this change, so it needs no such removal.
+    /// The origin's latest change at the time when it sent the oldest batch in the copy. A fact that was removed up to
+    /// that change never reached the copy, so missing its removal does no harm.
     as_of: Option<u64>,
     is_whole: bool,
     unacked_bytes: usize,
@@ -35,12 +45,12 @@ pub struct Reading {
 /// The changes to apply to the copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changes<K, V> {
-    /// Whether the copy must be cleared first, because it missed removals that the other node has forgotten.
+    /// Whether the copy must be cleared first, because it may have missed removals that the origin has forgotten.
     pub starts_over: bool,
     /// The new value of each key, or `None` for a removal, in the order of the changes.
     pub items: Vec<(K, Option<V>)>,
-    /// The number of facts that come from a later build or exceed a limit of this one. They are left out, and any earlier
-    /// value of theirs is removed.
+    /// The number of facts that could not be decoded, because they come from a later build or exceed a limit of this
+    /// build. If only the value could not be decoded, `items` lists the key as removed, so that no stale value remains.
     pub skipped: usize,
 }
 
@@ -51,7 +61,7 @@ impl Reading {
         self.is_whole
     }
 
-    /// Reads a message with changes. Returns `None`, and changes nothing, if it is malformed.
+    /// Reads a batch, and returns the changes to apply. Returns `None`, and changes nothing, if the batch is malformed.
     pub fn take<K: DeserializeOwned, V: DeserializeOwned>(
         &mut self,
         now: Duration,
@@ -60,12 +70,13 @@ impl Reading {
         let mut rest = message.body;
         let (span, _) = postcard::take_from_bytes::<Span>(take_bytes(&mut rest)?).ok()?;
 
+        // The origin has forgotten the removals up to `span.floor`. A copy that may still need one must be rebuilt.
         let starts_over = self.as_of.is_some_and(|as_of| self.change.max(as_of) < span.floor);
         let change = if starts_over { 0 } else { self.change };
         let mut changes = Changes { starts_over, items: Vec::new(), skipped: 0 };
 
         if span.from > change {
-            // A gap triggers an immediate report only once, until the missing changes have arrived.
+            // Report a new gap at once. Further batches behind the same gap do not trigger another report.
             if !self.has_gap || starts_over {
                 self.has_gap = true;
                 self.ack_at = Some(now);
@@ -75,7 +86,8 @@ impl Reading {
             self.has_gap = false;
             self.schedule_ack(now, message.body.len());
         } else {
-            // Nothing new: the first batch of an empty feed, or one whose acknowledgement was lost.
+            // The batch has nothing new. It is the first batch of an empty feed, or was resent after a lost
+            // acknowledgement.
             if span.last == 0 {
                 self.has_gap = false;
             }
@@ -108,8 +120,8 @@ impl Reading {
         }
     }
 
-    /// Schedules a request for everything at `at`, repeated until changes arrive. The changes that the other node
-    /// considers delivered may have reached only an earlier copy.
+    /// Schedules a report of a gap at `at`, which is repeated until changes arrive. For a new copy, the report asks for
+    /// the whole feed. Without it, the origin would not resend changes that it had delivered to an earlier copy.
     pub const fn ask_at(&mut self, at: Duration) {
         self.has_gap = true;
         self.ack_at = Some(at);
@@ -126,13 +138,14 @@ impl Reading {
         self.ack_at
     }
 
-    /// The acknowledgement, if one is due.
+    /// Takes the acknowledgement to send to the origin, if one is due.
     pub fn have(&mut self, now: Duration) -> Option<Have> {
         if self.ack_at? > now {
             return None;
         }
 
-        // Repeat the report of a gap: it may be lost, and the other node may have nothing in flight that it would resend.
+        // Keep reporting a gap until it is filled. The report may be lost, and the origin resends unasked only while it
+        // has unacknowledged batches.
         self.ack_at = if self.has_gap { Some(now + RetryPolicy::BACKGROUND.first) } else { None };
         self.unacked_bytes = 0;
         Some(Have { change: self.change, has_gap: self.has_gap })

@@ -1,5 +1,12 @@
-//! The bulk lane of one session, shared by its senders and its writer. Also tracks the delivery progress of the user
-//! lanes, which incoming bulk messages wait for.
+//! The queue of a session's *bulk lane*, the connection that carries long messages so that they do not delay others.
+//!
+//! Senders push messages, and the lane's writer takes them in fragments. A *key* identifies a sender, whose short
+//! messages normally travel on another connection, its *user lane*. A bulk message is *unconfirmed* until the peer
+//! reports its delivery. The unconfirmed messages of one key form a *stream*.
+//!
+//! Two rules keep a sender's messages in order across both lanes. While a key has a stream, its short messages join that
+//! stream too. And the receiver delivers a bulk message only after the earlier frames of the sender's user lane, which it
+//! counts in a `Progress`.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -13,26 +20,27 @@ use crate::proto::bulk::{MESSAGE_BYTES_MAX, Outgoing, Piece, UNCONFIRMED_SOFT};
 use crate::until::until;
 use crate::wire::After;
 
-/// The number of unsent bytes above which no long message and no reply is accepted. Other messages that are queued
-/// behind a long message of their sender may exceed this by the hard limit of a lane; beyond that, the session ends
-/// with `Overflow`.
+/// The number of unsent bytes above which the bulk lane refuses long messages and replies.
+///
+/// All other messages, which take this lane only to stay in order, may exceed the limit by `LANE_BYTES_HARD`. Beyond
+/// that sum, the session ends with `Overflow`.
 pub const BULK_BYTES_HARD: usize = 2 * MESSAGE_BYTES_MAX;
 
 /// The maximum number of messages that are sent but not confirmed by the peer. Beyond that, the session ends with
 /// `Overflow`. Only messages that cannot be refused can reach this limit.
 const UNCONFIRMED_HARD: usize = 2 * UNCONFIRMED_SOFT;
 
-/// The sending side.
+/// The outgoing queue of the bulk lane, shared by the senders and the lane's writer.
 #[derive(Debug, Default)]
 pub(super) struct Bulk {
     outgoing: Mutex<Outgoing>,
-    /// Whether there is any stream. Lets senders of short messages skip the lock.
+    /// Whether any key has a stream. While no key has one, senders of short messages need not lock `outgoing`.
     has_streams: AtomicBool,
     /// Notified when the lane is no longer full, and when it is closed.
     room: Notify,
     closed: AtomicBool,
-    /// Whether all messages are refused with `Idle`, because the session is being closed as idle. Changed
-    /// under the lock.
+    /// Whether all messages are refused with `Idle`, because the session is being closed as idle. The flag changes only
+    /// while `outgoing` is locked.
     is_frozen: AtomicBool,
 }
 
@@ -47,7 +55,8 @@ impl Bulk {
         self.outgoing.lock().keys().collect()
     }
 
-    /// Whether a refusable message with this key would be refused, whatever its size.
+    /// Whether the key has a stream, and the lane has no room for a further `Refusable` message of that key. Such a
+    /// message would be refused whatever its size, so the sender need not encode it.
     #[inline]
     pub(super) fn refuses(&self, key: u64) -> bool {
         self.has_streams.load(Ordering::Acquire) && self.stream_refuses(key)
@@ -55,7 +64,7 @@ impl Bulk {
 
     #[inline(never)]
     fn stream_refuses(&self, key: u64) -> bool {
-        // A closed lane will never have room, so there is nothing to wait for: `push` reports the close.
+        // A refusal would tell the sender to wait for room, which a closed lane never has. Let `push` return `Closed`.
         if self.closed.load(Ordering::Acquire) {
             return false;
         }
@@ -101,15 +110,16 @@ impl Bulk {
             return Err(AppendError::Overflowed);
         }
 
-        // Every message needs `after`, not only the first of a stream: another task with this key may have started the
-        // stream while this task was appending to the user lane.
+        // `after` tells the peer how many frames of the user lane to deliver first. Every message of a stream needs its
+        // own count, because tasks can share a key. One task may find no stream, and append to the user lane just after
+        // another task has started the stream. The count in the stream's first message then misses that frame.
         let after = After { lane: lane_index, frames: lane.frames_so_far() };
         outgoing.push(key, Some(after), message);
         self.has_streams.store(true, Ordering::Release);
         Ok(())
     }
 
-    /// The next piece to write.
+    /// Takes the next fragment to write. Wakes the waiting senders if a key that was refused has room again.
     pub(super) fn next_piece(&self) -> Option<Piece> {
         if !self.has_streams.load(Ordering::Acquire) {
             return None;
@@ -127,12 +137,12 @@ impl Bulk {
         piece
     }
 
-    /// See [`Outgoing::unblock_requests`].
+    /// Returns `true` once when the lane has room again after refusing a request, such as a call.
     pub(super) fn unblock_requests(&self) -> bool {
         self.outgoing.lock().unblock_requests()
     }
 
-    /// Refuses all messages with `Idle`, or accepts them again.
+    /// Sets whether new messages are refused with `Idle`.
     pub(super) fn freeze(&self, is_frozen: bool) {
         let _outgoing = self.outgoing.lock();
         self.is_frozen.store(is_frozen, Ordering::Release);
@@ -153,7 +163,7 @@ impl Bulk {
         self.outgoing.lock().bytes()
     }
 
-    /// Whether every accepted message is written.
+    /// Whether the writer has taken every fragment of every accepted message.
     pub(super) fn is_written(&self) -> bool {
         !self.outgoing.lock().has_work()
     }
@@ -191,13 +201,14 @@ impl Bulk {
             return;
         }
 
-        // If the lane is full again, `refuses` records the refusal again; otherwise nobody would notify this waiter.
+        // `next_piece` wakes waiters only when a key that is recorded as refused gets room. If the lane fills up again
+        // before this task runs, the key must be recorded again, which `refuses` does.
         let is_refused = || self.outgoing.lock().refuses(key);
         until(&self.room, || self.closed.load(Ordering::Acquire) || !is_refused()).await;
     }
 }
 
-/// The number of delivered frames of a lane.
+/// Counts the incoming frames that this node has delivered from one lane, so that a bulk message can wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) frames: AtomicU32,

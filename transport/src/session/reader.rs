@@ -1,4 +1,11 @@
-//! The task that reads one lane and hands the envelopes directly to the runtime.
+//! The task that reads one lane, which is one ordered byte stream of a session.
+//!
+//! The reader splits the bytes into frames, whose contents depend on the kind of lane. A *user lane* carries envelopes
+//! (encoded messages), which the reader *delivers* by handing them directly to the runtime. The *control lane* carries
+//! frames about the session itself, such as heartbeats.
+//!
+//! The *bulk lane* carries long messages in *fragments*. A fragment consists of a *head*, which identifies the message,
+//! and a *part* of the message's bytes. The reader reassembles the whole message before it delivers it.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -18,8 +25,8 @@ use crate::wire::{self, Fragment, FrameKind, NewPulse};
 /// The number of bytes that a reader handles before it yields to the other tasks of its thread.
 const TASK_YIELD_BYTES: usize = 1 << 20;
 
-/// The number of bytes of long messages that a reader reads before it yields to other threads: see
-/// `codec/copy.rs` of the runtime.
+/// The number of bytes of long messages that a reader reads before it yields the CPU to other threads. Otherwise a thread
+/// with a short call could wait for the reader's whole time slice: see `codec/copy.rs` of the runtime.
 const THREAD_YIELD_BYTES: usize = 256 << 10;
 
 /// Messages of at least this many bytes are decoded on a blocking thread. Decoding one takes about a millisecond, which
@@ -32,9 +39,9 @@ const NOT_STARTED: &str = "internal error: a connection was read before its sess
 enum Next {
     /// Read more frames.
     Frames,
-    /// Yield to other tasks, then continue with the buffered frames.
+    /// Yield to other tasks if a yield is due, then continue with the buffered frames.
     Yield,
-    /// Deliver this complete message of the bulk lane, which may have to wait for earlier frames; then continue.
+    /// Deliver this reassembled message of the bulk lane, then continue with the buffered frames.
     Whole(Whole),
     /// Read the rest of a fragment directly into the buffer of its message.
     Part { message: u32 },
@@ -47,7 +54,9 @@ enum Next {
 struct ReadState {
     frames: Frames,
     sequence: Sequence,
+    /// The messages of the bulk lane that are being reassembled.
     incoming: Incoming,
+    /// The buffer into which the body of a compressed ("packed") frame is decompressed.
     unpacked: Vec<u8>,
     /// Bytes handled since the last yield to other tasks.
     bytes_since_task_yield: usize,
@@ -58,8 +67,9 @@ struct ReadState {
 /// Reads one lane.
 pub(super) struct Reader<R: Receiver> {
     session: Arc<Session>,
-    /// Upgraded only during a delivery. The program may block this reader's thread indefinitely, and the session must
-    /// be able to end meanwhile; otherwise the peer could not reconnect.
+    /// The runtime's end of the session. The session is reported down only when the `Delivery` is dropped, and the peer
+    /// cannot reconnect before then. The program may block this reader's thread indefinitely, so the reader holds a
+    /// strong reference only while it delivers.
     delivery: Weak<Delivery<R>>,
     peer: NodeId,
     lane: u8,
@@ -111,7 +121,8 @@ impl<R: Receiver> Reader<R> {
         self.session.handle(Input::LaneEnded { lane });
     }
 
-    /// Handles all buffered frames. Returns `Break` if the lane has ended.
+    /// Handles all buffered frames. Returns `Break` if the lane has ended, and an error if the peer violated the
+    /// protocol.
     async fn deliver_all(
         &self,
         state: &mut ReadState,
@@ -119,6 +130,7 @@ impl<R: Receiver> Reader<R> {
     ) -> Result<ControlFlow<()>, String> {
         loop {
             if self.session.lane_kind(self.lane) == LaneKind::User {
+                // After a long pause of this process, wait until the peer is known to still have the session.
                 self.session.allowed_to_deliver().await;
             }
             let next = match self.delivery.upgrade() {
@@ -156,7 +168,8 @@ impl<R: Receiver> Reader<R> {
         }
     }
 
-    /// Delivers a complete message of the bulk lane, after the earlier frames of its user lane.
+    /// Delivers a reassembled message of the bulk lane. To keep the sender's messages in order, first waits until the
+    /// earlier frames of the sender's user lane have been delivered.
     async fn deliver_whole(&self, whole: Whole) -> Result<(), String> {
         let bytes = whole.bytes.len();
         if let Some(after) = whole.after {
@@ -187,7 +200,7 @@ impl<R: Receiver> Reader<R> {
     }
 }
 
-/// Handles buffered frames, up to a message that may have to wait.
+/// Handles buffered frames until the reader must wait, yield or stop, and returns the reader's next step.
 fn deliver_some<R: Receiver>(
     delivery: &Delivery<R>,
     lane: u8,
@@ -233,8 +246,8 @@ fn deliver_some<R: Receiver>(
             {
                 on_control_frame(session, frame.kind, body)?;
                 if frame.kind == FrameKind::Idle {
-                    // Handling an idle frame checks everything that uses the session, and a peer may send thousands of
-                    // them. So yield after each one.
+                    // An `Idle` frame negotiates the closing of an unused session. Handling it checks everything that may
+                    // use the session, and a peer may send thousands of these frames. So force a yield after each.
                     state.bytes_since_task_yield += TASK_YIELD_BYTES;
                 }
             }
@@ -277,8 +290,10 @@ fn check(session: &Session, sequence: &mut Sequence, frame: &Frame<'_>) -> Resul
     Ok(())
 }
 
-/// If the partly received frame is a fragment whose head has arrived, moves the received bytes into the fragment's
-/// message. The rest is then read directly into the message, which saves one or two copies of each byte.
+/// Prepares to read the rest of a partly received fragment directly into its message's buffer, which saves one or two
+/// copies of each byte. The bytes that have already arrived are copied to that buffer here.
+///
+/// Returns `Next::Frames` unless the partly received frame is an uncompressed fragment whose head has arrived.
 fn begin_part(session: &Session, state: &mut ReadState) -> Result<Next, String> {
     let partial = state.frames.partial().map_err(|error| error.to_string())?;
     let Some((frame, missing)) = partial else {
@@ -288,7 +303,7 @@ fn begin_part(session: &Session, state: &mut ReadState) -> Result<Next, String> 
         return Ok(Next::Frames);
     }
 
-    // A head that does not decode may be incomplete.
+    // The head may not have arrived completely, so a failure to decode it is not an error yet.
     let Ok((head, part)) = postcard::take_from_bytes::<Fragment>(frame.body) else {
         return Ok(Next::Frames);
     };
@@ -362,13 +377,15 @@ fn on_control_frame(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(
     Ok(())
 }
 
+/// Handles a goodbye, the frame with which the peer announces on each lane that it is closing the session.
 fn on_goodbye(session: &Session, lane: u8, body: &[u8]) -> Result<Next, String> {
     let goodbye = wire::decode(body).ok_or("cannot decode the peer's close message")?;
-    // Acknowledge the lane's last frames first, because the goodbye may end this node's control lane.
+    // Tell the peer first which bulk messages and frames were delivered. Those reports travel on the control lane, and
+    // handling the goodbye may end this node's side of that lane.
     session.flush_confirmations();
     session.acknowledge();
     session.handle(Input::GoodbyeHeard { lane, goodbye });
 
-    // The peer's last acknowledgements follow its goodbye on the control lane.
+    // Keep reading the control lane, because the peer sends its last acknowledgements there after its goodbye.
     Ok(if session.lane_kind(lane) == LaneKind::Control { Next::Yield } else { Next::End })
 }

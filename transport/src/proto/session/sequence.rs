@@ -1,4 +1,6 @@
-//! Detects a frame that was lost or repeated on a lane.
+//! Detects a frame that was lost or repeated on a lane, which is one ordered byte stream of a session.
+//!
+//! The sender numbers the frames of each lane consecutively, so the receiver knows which number must come next.
 
 /// Checks the sequence numbers of the frames that come in on one lane.
 #[derive(Debug, Default)]
@@ -12,7 +14,7 @@ impl Sequence {
     /// Numbers begin at 0 and wrap around.
     ///
     /// # Errors
-    /// The number does not follow the last one: a frame was lost, repeated or forged. The session has to end.
+    /// Fails if `seq` is not the expected number: a frame was lost, repeated or forged. The caller must end the session.
     pub fn take(&mut self, seq: u32) -> Result<(), SequenceGap> {
         let expected = self.expected;
         if seq != expected {
@@ -23,7 +25,7 @@ impl Sequence {
     }
 }
 
-/// A frame that does not follow the one before it.
+/// The error for a frame that does not have the expected sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("received frame {seq}, but expected frame {expected}")]
 pub struct SequenceGap {
