@@ -1,11 +1,14 @@
-//! The leader of one term: it batches operations into entries, confirms linearizable reads, expires the sessions that
-//! are not renewed, changes the configuration, and hands over to a successor before it leaves.
+//! The Raft leader of one term. It batches operations into log entries, confirms linearizable reads, and expires the client
+//! sessions that are not renewed. It also changes the group's members, and hands over to a successor before it leaves.
 //!
-//! While an entry is uncommitted, a few small operations wait and share the next entry. Larger amounts are appended at once,
-//! so that one save takes all that has gathered.
+//! A *member* has a replica of the tables, but need not be a voter. A *guest* is a node without a replica, so the leader
+//! reports the outcomes of its requests to it. To *save* an entry is to write it to disk.
 //!
-//! While a listed node is too far behind to vote, the leader appends only half of what that node acknowledges, plus
-//! 256 KiB a second.
+//! While an entry is uncommitted, small operations wait in order to share the next entry. Once enough bytes are waiting, they
+//! are appended without waiting for the commit, so that a single save can cover all of them.
+//!
+//! A *listed* node is configured as a voter, but gets its vote only after it has caught up. While it lags far behind, the
+//! leader slows the writers down: it appends only half as many bytes as that node acknowledges, plus 256 KiB a second.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -26,19 +29,21 @@ use super::reservations::Reservations;
 use super::wire::{Appended, Body, Entry, MemberId, Op, Report};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
 
-/// Most reads that wait for their round. Further ones are dropped, and retried; a node asks once a second.
+/// The maximum number of reads that wait for a quorum to confirm the leader. Further reads are dropped, and their nodes retry
+/// them once a second.
 const READS_MAX: usize = 1024;
 
-/// How long a copy that does not vote stays a member without answering. 1 min: it outlasts a restart.
-/// It rejoins when it returns. After a graceful shutdown, a guest takes its place without this wait.
+/// How long a non-voting member may be silent before it is removed. One minute is long enough for a restart, and a removed
+/// node rejoins when it returns. If the member shuts down gracefully, a guest takes its place without this wait.
 const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 
-/// How long after a majority of the others a leader may save an entry, before it hands over. Each commit waits for the
-/// leader's disk.
+/// How long the leader may take to save an entry after a quorum of followers has saved it. A slower leader hands over,
+/// because each commit waits for the leader's disk.
 const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
 
-/// How many times slower than their slowest recent save the leader must be, too. An election on slow disks costs more than a
-/// slow leader, so where all disks are slow, one quick save must not start a handover.
+/// The leader hands over only if its delay is also this many times as long as the slowest recent save of those followers. An
+/// election on slow disks costs more than a slow leader. So if all disks are slow, one quick save by the followers must not
+/// start a handover.
 const SLOWER_FACTOR: u32 = 4;
 
 #[derive(Debug)]
@@ -49,7 +54,8 @@ pub(super) struct LeaderState {
     reservations: Reservations,
     guests: GuestReports,
     disk: Disk,
-    /// A majority that answers a round confirms that no later leader was elected before the round began.
+    /// The number of the current round of heartbeats. A majority that answers a round confirms that no later leader was
+    /// elected before the round began.
     round: u64,
     reads: VecDeque<PendingRead>,
     /// When each session was last renewed, or first seen in this term.
@@ -59,7 +65,7 @@ pub(super) struct LeaderState {
     is_review_due: bool,
     /// The number of snapshots that were sent in this term.
     transfers: u64,
-    /// The last entry that ends expired sessions.
+    /// The index of the latest entry that ends expired sessions. No further sessions expire until that entry is applied.
     expiry_index: u64,
 }
 
@@ -67,12 +73,12 @@ pub(super) struct LeaderState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Disk {
     KeepsUp,
-    /// A majority without the leader has saved this entry, and the leader has not.
+    /// A quorum of followers has saved the entry at `index`. The leader is slow unless it does so by `slow_at`.
     Overtaken {
         index: u64,
         slow_at: Duration,
     },
-    /// The leader hands over if another voter can lead.
+    /// The leader has taken too long to save an entry. It hands over if another voter can lead.
     Slow,
 }
 
@@ -81,11 +87,12 @@ enum Disk {
 pub(super) enum Proposed {
     Nothing,
     Entry,
-    /// It has a successor that is up to date, and must step down.
+    /// The leader has a successor that is up to date, and must step down.
     Handover,
 }
 
-/// A read index that is sent once a quorum has confirmed the leader.
+/// A linearizable read whose answer is held back until a quorum has confirmed the leader. The answer is the *read index*, the
+/// entry that must be applied before the read may proceed.
 #[derive(Debug)]
 struct PendingRead {
     /// The heartbeat round that a quorum must answer first.
@@ -124,7 +131,7 @@ impl LeaderState {
             .fold(self.heartbeat_at, Duration::min)
     }
 
-    /// The earliest entry after which a follower will need the log.
+    /// The lowest index after which some follower still needs the entries of the log.
     pub(super) fn oldest_needed(&self) -> Option<u64> {
         self.followers.values().filter_map(|follower| follower.needs_log_after).min()
     }
@@ -142,12 +149,12 @@ impl LeaderState {
         }
     }
 
-    /// This node is shutting down.
+    /// Notes that this node is shutting down, so that the leader looks for a successor.
     pub(super) const fn on_leaving(&mut self) {
         self.is_review_due = true;
     }
 
-    /// A guest has sent the request that is handled next.
+    /// Notes that the sender of a request is a guest. It must be called before the request is handled.
     pub(super) fn on_guest(&mut self, now: Duration, guest: MemberId) {
         self.guests.on_request(now, guest);
     }
@@ -190,8 +197,9 @@ impl LeaderState {
             self.renewed.insert(session, now);
         }
 
-        // The read waits for the last entry, not the last committed one, because a follower may know of a later commit.
-        // And if the end of this session is in the log, its node sees that before it relies on the renewal.
+        // The read waits for the last entry of the log, even if the leader has not committed it, for two reasons. First, a
+        // follower may learn of a commit before the leader does. Second, the log may already contain the end of this session,
+        // which the session's node must see before it relies on the renewal.
         let index = replica.log.last().index;
         self.guests.schedule(from, index);
         let answer = Body::ReadAt { number, index };
@@ -227,7 +235,7 @@ impl LeaderState {
         }
     }
 
-    /// Sends the heartbeats that are due; `false` if no majority has answered for too long.
+    /// Sends the heartbeats that are due. Returns `false` if the leader has not heard from a quorum for `SILENCE_MAX`.
     pub(super) fn on_elapsed(
         &mut self,
         now: Duration,
@@ -250,7 +258,7 @@ impl LeaderState {
         self.is_quorum(replica, |follower| now < follower.last_heard + SILENCE_MAX)
     }
 
-    /// Tells the Raft core how far each follower has come, which commits entries.
+    /// Tells the log which entries each follower has, so that the log can commit the entries that a quorum has.
     pub(super) fn count_matches(&self, replica: &mut Replica) {
         for (id, follower) in &self.followers {
             replica.log.on_matched(*id, follower.match_index);
@@ -296,7 +304,9 @@ impl LeaderState {
         }
     }
 
-    /// If a quorum of followers has saved more than the leader, returns the slowest recent save of the fastest such quorum.
+    /// Returns how long a quorum of followers needs for a save, or `None` if no such quorum has saved more than the leader.
+    ///
+    /// A quorum's time is the slowest recent save of any of its members. If several quorums are ahead, the fastest counts.
     fn quorum_save_time(&self, now: Duration, replica: &Replica) -> Option<Duration> {
         let stable = replica.log.stable_index();
         if stable >= replica.log.last().index {
@@ -400,7 +410,10 @@ impl LeaderState {
         self.proposals.ready_bytes() >= bytes_min && uncommitted < sizes.log_bytes
     }
 
-    /// Takes the operations of the next entry, unless writers must wait for a listed node that is catching up for its vote.
+    /// Moves the operations of the next entry into `batches`.
+    ///
+    /// A listed node that lags earns *credit* as it catches up, and the operations use that credit up. Nothing is moved while
+    /// such a node has no credit left.
     fn take_operations(
         &mut self,
         now: Duration,
@@ -429,7 +442,7 @@ impl LeaderState {
         }
     }
 
-    /// Waits until a quorum and one of the successors have the whole log, so that the successor can win an election.
+    /// Returns `Handover` once a quorum and a successor have the whole log, so that the successor can win an election.
     fn hand_over(&self, replica: &Replica, successors: &[MemberId]) -> Proposed {
         let last = replica.log.last().index;
         let can_win = self.is_quorum(replica, |follower| follower.match_index == last)
@@ -437,7 +450,8 @@ impl LeaderState {
         if can_win { Proposed::Handover } else { Proposed::Nothing }
     }
 
-    /// Returns operations that end the sessions which were not renewed. They go into the log at once, so that no renewal comes between.
+    /// Returns operations that end the sessions which were not renewed in time. The caller must append them at once, so that
+    /// no renewal is confirmed between this decision and its log entry. `token` exempts the leader's own session.
     fn expire_sessions(&mut self, now: Duration, replica: &Replica, token: u64) -> Option<Bytes> {
         let open = &replica.store().sessions().open;
         self.renewed.retain(|session, _| open.contains_key(session));
@@ -446,7 +460,8 @@ impl LeaderState {
         let of_others = open.iter().filter(|(_, session)| session.token != token);
         for (id, session) in of_others.take(batch::MESSAGES_MAX) {
             let renewed = *self.renewed.entry(*id).or_insert(now);
-            // One process has a file at a time: the other sessions of this member have no node any more.
+            // Only one process at a time can use a member's file. Any other session of the leader's own member has therefore
+            // been abandoned, and can end at once.
             if renewed + SESSION_TIME <= now || session.member == replica.log.me() {
                 Op::End(*id).write(ends.get_or_insert_default());
             }

@@ -1,15 +1,20 @@
-//! The writes of this node on their way into the log, each applied at most once.
+//! Sends this node's writes to the Raft leader, and tracks their outcomes. Each write is applied at most once.
 //!
-//! A request has a number in the node's session, and the store remembers its outcome until the node says that it has
-//! it. So a request is sent again to each new leader, and whenever its answer is late. One that its caller has given up
-//! is sent as a `Cancel`, until its outcome is known.
+//! The node opens a client *session* in the *store*, the state machine to which every replica applies the log. Each
+//! *request* has a number within that session. The store remembers the outcome of a request until the node confirms that it
+//! knows the outcome, and ignores duplicates. The node can therefore safely resend a request to each new leader, and
+//! whenever the outcome is late.
 //!
-//! A write that times out is cancelled at once, so that it is decided even if nobody asks for its outcome. While one
-//! request is in flight, the next ones gather on their node, which lets 16 callers commit a fifth more.
+//! If a write times out after it was sent, a `Cancel` with the same number replaces it at once. Whichever is applied first
+//! decides the outcome, so the write is decided even if nobody asks for its outcome.
 //!
-//! Locks belong to the same session, so one renewal serves all locks of a node. A renewal is a linearizable read, so it
+//! While a request is in flight, later requests *gather*: they wait briefly, in order to share a batch. With 16 callers,
+//! gathering increases the rate of commits by a fifth.
+//!
+//! A lock is a row that the session owns. The node may rely on its locks for a limited time, the *lease*, which it extends
+//! by *renewing* the session. One renewal therefore serves all locks of a node. A renewal is a linearizable read, so it
 //! needs no log entry. The price is that a killed process keeps its locks until its session ends, and that waiters on
-//! different nodes have no order.
+//! different nodes get a lock in no particular order.
 
 use std::time::Duration;
 
@@ -21,14 +26,14 @@ use super::window::Window;
 use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};
 use super::{HEARTBEAT, Random, Sizes, WAIT_MAX};
 
-/// Most writes of one node that await their outcome. Further writers wait for room.
+/// The maximum number of one node's writes that await their outcome. Further writers wait for room.
 pub(crate) const REQUESTS_MAX: usize = 1024;
 
-/// Their bytes, with the same effect.
+/// The maximum total size of one node's writes that await their outcome. Further writers wait for room.
 pub(crate) const REQUESTS_BYTES_MAX: usize = 16 << 20;
 
-/// How far the number of a sent request may exceed that of the oldest one. This limits the outcomes that the store
-/// keeps for one session.
+/// How far the number of a sent request may exceed the number of the oldest pending request. The distance limits how many
+/// outcomes the store keeps for one session.
 const AHEAD_MAX: u64 = 1 << 14;
 
 /// The bytes that a slow link carries in one heartbeat interval. Requests are not resent while they may still be on
@@ -38,29 +43,29 @@ const SLOW_LINK_BYTES: usize = 128 << 10;
 /// The bytes that a batch is assumed to need for each operation, in addition to its change.
 const OP_OVERHEAD_BYTES: usize = 32;
 
-/// How long a few small requests wait for more while an earlier one has no outcome.
+/// The longest time for which requests gather, measured from when the previous batch was sent.
 const GATHER_MAX: Duration = Duration::from_millis(20);
 
 /// What the caller of a write learns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// Its outcome.
+    /// The write has this final outcome.
     Done(Outcome),
-    /// No leader has got it, and none will.
+    /// The write timed out before it was sent to any leader, and will never be sent.
     NotSent,
-    /// The time is over, and it may be committed or not. One of the others follows.
+    /// The write timed out after it was sent, so it may or may not be committed. `Done` or `Forgotten` follows.
     Unknown,
-    /// Whether it was committed cannot be learned any more.
+    /// The node cannot find out any more whether the write was committed.
     Forgotten,
 }
 
-/// What the bytes of a write are.
+/// What the bytes of a write encode. A *change* consists of the reads and writes of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Content {
     Change,
     /// A change whose rows belong to the session.
     OwnedRows,
-    /// A change that is followed by a command.
+    /// A change that is followed by a command for the store, such as clearing a table.
     Command,
 }
 
@@ -74,7 +79,7 @@ enum Kind {
 #[derive(Debug)]
 struct Pending {
     kind: Kind,
-    /// When it was last sent, in this session.
+    /// When the request was last sent. `None` if it has never been sent.
     sent: Option<Duration>,
 }
 
@@ -83,7 +88,8 @@ impl Pending {
         if let Kind::Write { change, .. } = &self.kind { change.len() } else { 0 }
     }
 
-    /// A write that waits to be sent has time for as long as earlier ones get outcomes.
+    /// When the request times out, if it is a write. An unsent write does not time out while earlier writes keep getting
+    /// outcomes. `progress_at` is the time of the latest outcome.
     fn deadline(&self, progress_at: Duration) -> Option<Duration> {
         let Kind::Write { deadline, .. } = self.kind else { return None };
         Some(if self.sent.is_some() { deadline } else { deadline.max(progress_at + WAIT_MAX) })
@@ -103,16 +109,17 @@ impl Pending {
 pub(super) struct Requests {
     /// The random number by which this node recognizes its session in the store.
     token: u64,
-    /// The number of the session, once its beginning is applied here.
+    /// The number of the session, once this node has seen that the store has opened it.
     session: Option<u64>,
-    /// When the beginning, or the end, of the session was last sent.
+    /// When the session's `Op::Begin` or `Op::End` was last sent.
     control_sent_at: Option<Duration>,
     last_number: u64,
     pending: OrdMap<u64, Pending>,
-    /// How many of them are releases: as many as there were locks, and no reason to refuse a write.
+    /// How many pending requests are releases of locks. They do not count towards `REQUESTS_MAX`, because the number of
+    /// locks already limits them.
     releases: usize,
     bytes: usize,
-    /// The requests from this one on have yet to be sent to the present leader.
+    /// The requests with this number or a higher number have yet to be sent to the current leader.
     unsent: u64,
     /// The bytes of the requests before `unsent`.
     sent_bytes: usize,
@@ -165,7 +172,7 @@ impl Requests {
         Some(self.add(Kind::Write { change, content, deadline: now + WAIT_MAX }))
     }
 
-    /// Queues the removal of the rows that a committed write owns.
+    /// Queues the removal of the rows that a committed write owns. `holder` is the number of that write.
     pub(super) fn release(&mut self, holder: u64) {
         if self.session.is_some() {
             self.releases += 1;
@@ -222,8 +229,8 @@ impl Requests {
             return false;
         }
 
-        // Several ended sessions can have this token: a `Begin` that is sent again after its session has expired opens
-        // another one. This node sends requests in only one of them, so only that one can have outcomes.
+        // Several ended sessions can have this token, because a resent `Begin` opens a second session if the first has
+        // expired. This node sends requests in only one session per token, so at most one has outcomes.
         let ended = sessions
             .ended
             .iter()
@@ -232,7 +239,7 @@ impl Requests {
             self.collect_outcomes(now, session, answers);
         }
 
-        // Without outcomes, no request was applied, unless the session is too old to be remembered.
+        // If no ended session has outcomes, then no request was applied, unless the store has forgotten the session.
         let is_known = ended.is_some() || !may_have_forgotten;
         self.reset(is_known, random, answers);
         true
@@ -254,7 +261,8 @@ impl Requests {
         }
     }
 
-    /// Leaves the session. `is_known`: requests without an outcome were not applied.
+    /// Abandons the session, and gives each pending write its final answer. `is_known` says whether it is certain that none
+    /// of the pending requests was applied.
     pub(super) fn reset(
         &mut self,
         is_known: bool,
@@ -318,7 +326,8 @@ impl Requests {
         [oldest, self.resend_at(), self.gathering_until].into_iter().flatten().min()
     }
 
-    /// The next batch for the leader. Rows get an owner only while the session has its lease.
+    /// Returns the next batch for the leader, if a batch is due. Without a lease, a write that takes a lock is held back,
+    /// and so are the requests behind it.
     pub(super) fn flush(
         &mut self,
         now: Duration,
@@ -336,8 +345,9 @@ impl Requests {
             return self.session_control(now, Op::Begin(self.token, me));
         };
 
-        // The leader would hold them while its entry is under way, so a few requests wait for more. Many go ahead, so that
-        // the leader can begin its next entry without a round trip.
+        // While an earlier request is in flight, a small batch waits here for more requests. The leader would hold it back
+        // anyway until the previous entry is committed. A large batch is sent at once, so that the leader can begin its
+        // next entry without waiting for a round trip.
         let is_small = ((self.bytes - self.sent_bytes) as u64) < self.batch_bytes_min(sizes);
         let until = self.last_sent_at + GATHER_MAX;
         if floor < self.unsent && is_small && now < until {
@@ -382,8 +392,8 @@ impl Requests {
         batch.map(Batch::into_bytes)
     }
 
-    /// How many bytes end the gathering. Each batch costs every replica several messages, so batches grow with the work that
-    /// the leader already has.
+    /// The size at which gathered requests are sent without further waiting. Each batch costs every replica several
+    /// messages, so the size grows with the bytes that are already in flight.
     fn batch_bytes_min(&self, sizes: &Sizes) -> u64 {
         (self.sent_bytes as u64 / 2).clamp(sizes.message_bytes / 8, sizes.message_bytes / 2)
     }

@@ -1,6 +1,11 @@
 //! The replicated state machine: applies the entries of the log to rows and client sessions, identically on all replicas.
 //!
-//! A replica that meets a required operation of a later build halts.
+//! Each node sends numbered requests within a client *session*. The session records their outcomes, so that a request that is
+//! sent twice is applied once. A row can be *owned* by the request that wrote it, which is called its *holder*. Locks are
+//! such rows. An owned row is removed when its node releases it, or when the session ends.
+//!
+//! An entry may contain an operation that only a newer release understands. If the operation is marked as required, the
+//! replica halts. Otherwise the operation is skipped.
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
@@ -17,11 +22,11 @@ use super::wire::{
     Sessions, Transaction, Write,
 };
 
-/// Most ended sessions whose outcomes are kept. A node that returns after more sessions than this have ended does not
+/// The maximum number of ended sessions whose outcomes are kept. If a node returns after its session was dropped, it does not
 /// learn what became of its last requests.
 pub const ENDED_MAX: usize = 256;
 
-/// Most conflicts in the journal. Further ones get no reservation.
+/// The maximum number of conflicts in the journal. Further conflicts are dropped, so the leader reserves no rows for them.
 const CONFLICTS_MAX: usize = 256;
 
 /// Rows and sessions.
@@ -48,17 +53,18 @@ impl OwnedRow {
     }
 }
 
-/// What the entries that were applied lately have done. Only its own node uses it, so it is no part of a snapshot.
+/// Notes on the effects of the recently applied entries. Only the local node uses them, so they are not part of a snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     pub(super) conflicts: Vec<Conflict>,
     /// The members whose sessions have changed, each once.
     pub(super) members: Vec<MemberId>,
-    /// By how much rows have shrunk.
+    /// The bytes that were freed by removing rows, or by replacing them with smaller rows.
     pub(super) freed_bytes: u64,
 }
 
-/// A transaction that was refused for at least the second time, and one of its reads that no longer held.
+/// An outdated read of a transaction that was refused for at least the second time. The leader reserves the rows of that read
+/// for the transaction's next attempt, so that other nodes cannot starve it.
 #[derive(Debug)]
 pub(super) struct Conflict {
     pub(super) request: Request,
@@ -77,18 +83,19 @@ impl Journal {
 /// A store as it was after one entry. Cheap to make: the rows are shared.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
-    /// All but the rows.
+    /// Everything except the rows, such as the log position and the sessions.
     pub head: Head,
     /// The rows.
     pub rows: Rows,
 }
 
-/// An entry has an operation of a later build. The store may have applied a part of it, and is of no more use.
+/// An entry contains a required operation from a newer release. The store may have applied a part of the entry, so the store
+/// must not be used any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnknownOp;
 
 impl Snapshot {
-    /// A snapshot without rows, to which they are then added.
+    /// Creates a snapshot without rows. The caller then adds the rows with `add`.
     #[must_use]
     pub fn of(head: Head) -> Self {
         let mut rows = Rows::default();
@@ -105,7 +112,7 @@ impl Snapshot {
 }
 
 impl Store {
-    /// The store that a snapshot was made of.
+    /// Rebuilds a store from a snapshot.
     #[must_use]
     pub fn restore(Snapshot { head, rows }: Snapshot) -> Self {
         let mut owned = OrdSet::new();
@@ -129,7 +136,7 @@ impl Store {
         &mut self.spares
     }
 
-    /// A snapshot, if `last` is the entry that was applied last.
+    /// Takes a snapshot. `last` must be the position of the entry that was applied last.
     #[must_use]
     pub fn snapshot(&self, last: Position, config: Config) -> Snapshot {
         let tables = self.rows.tables().map(|table| (table.name.to_string(), table.written));
@@ -158,7 +165,7 @@ impl Store {
         self.sessions.ended.len() >= ENDED_MAX
     }
 
-    /// Applies the operations of the entry at `index`. Malformed ones are skipped, by all replicas alike.
+    /// Applies the operations of the entry at `index`. All replicas skip the same malformed operations.
     ///
     /// # Errors
     /// [`UnknownOp`]
@@ -219,12 +226,12 @@ impl Store {
         ended.drain(..ended.len().saturating_sub(ENDED_MAX));
     }
 
-    /// Carries out a request, unless it has come before or its session has ended.
+    /// Runs `act` and records the request's outcome, unless the request is a duplicate or its session has ended.
     fn once(&mut self, request: Request, act: impl FnOnce(&mut Self) -> Outcome) {
         let Some(session) = self.sessions.open.get_mut(&request.session) else { return };
         self.journal.note_member(session.member);
 
-        // The node has the outcomes below its floor, so they can be forgotten.
+        // The floor is the number of the oldest request that the node still waits for, so earlier outcomes can be forgotten.
         session.floor = session.floor.max(request.floor);
         while let Some(known) = session.outcomes.first_entry()
             && *known.key() < session.floor
@@ -246,7 +253,7 @@ impl Store {
         let mut stale =
             change.reads.iter().filter(|read| !self.rows.holds(change.at, read)).peekable();
         if stale.peek().is_some() {
-            // The loser of a lock waits for its release, and does not retry at once.
+            // A transaction that fails to take a lock retries only after the lock's release, so it needs no reservation.
             let takes_lock = change.writes.iter().any(|write| write.is_owned);
             if is_retry && !takes_lock {
                 let conflicts = &mut self.journal.conflicts;
@@ -323,7 +330,7 @@ impl Store {
         }
     }
 
-    /// Removes the rows of the holders from `first` to `last` of a session.
+    /// Removes the rows that are owned by a session's requests with the numbers `first..=last`.
     fn release(&mut self, index: u64, session: u64, first: u64, last: u64) {
         let from = OwnedRow::new(Owner { session, holder: first }, "", &[]);
         let last = Owner { session, holder: last };
@@ -338,8 +345,8 @@ impl Store {
     }
 }
 
-/// Adds to the `i64` in a row, and returns the sum with its encoding. Returns `None` if the row is not an `i64` of this form,
-/// or the sum overflows.
+/// Adds `amount` to the `i64` in a row, and returns the sum both as a number and encoded. Returns `None` if the row does not
+/// hold an `i64` in the encoding `form`, or if the sum overflows.
 fn added(row: Option<&Row>, amount: i64, form: Form) -> Option<(i64, Vec<u8>)> {
     let before: i64 = match row {
         None => 0,

@@ -1,4 +1,8 @@
-//! Performs the events of the state machine: publishes snapshots to readers, answers callers, and starts saves.
+//! Connects the tables' protocol to the rest of the node.
+//!
+//! The protocol is a pure state machine (`State`), which only emits events. This module acts on the events: it answers
+//! callers, starts saves to the tables file, and reports problems. It also publishes each new *view*, a snapshot of the
+//! rows that readers use without locking the state machine.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -30,7 +34,7 @@ const LOG_TARGET: &str = "starlings_tables::effects";
 #[derive(Debug)]
 pub(crate) enum Reply {
     Now(Answer),
-    /// Its time is over; the outcome follows.
+    /// The write has timed out, but may still be committed. The final answer arrives on this channel.
     Later(oneshot::Receiver<Self>),
 }
 
@@ -38,18 +42,19 @@ pub(crate) enum Reply {
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(crate) reply_to: oneshot::Sender<Reply>,
-    /// Its room in the [`WriteWindow`].
+    /// The write's share of the [`WriteWindow`], which limits the number and size of this node's pending writes.
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    /// The latest rows; none before the copy has once been up to date.
+    /// The latest view. It is `None` until the replica first catches up, and after the node halts or loses its replica.
     pub(crate) view: ArcSwapOption<View>,
-    /// The callers of writes, by their numbers.
+    /// The callers that wait for writes, by request number.
     pub(crate) writers: Mutex<OrdMap<u64, Writer>>,
     pub(crate) write_window: WriteWindow,
-    /// The callers of fresh reads, by their tickets, in order.
+    /// The callers that wait for linearizable reads, oldest first. Each has a *ticket*, the number that the state
+    /// machine gave to its read.
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
     pub(crate) watches: Watches,
     pub(crate) kept: KeptSubscribers,
@@ -58,7 +63,7 @@ pub(crate) struct Shared {
     pub(crate) serving: Serving,
     pub(crate) row_queues: RowQueues,
     pub(crate) indexes: Declared,
-    /// Set once the node has begun to ask its peers whether they have a store.
+    /// Set once the node has begun to ask its peers whether they use an external database as their store.
     pub(crate) looks_for_stores: OnceLock<()>,
     #[cfg(feature = "durable")]
     pub(crate) file: Option<Arc<crate::file::File>>,
@@ -161,7 +166,8 @@ impl Effects<State> for Shared {
 }
 
 impl Shared {
-    /// Gives readers the latest rows, and tells those who wait for changes. The machine must be locked.
+    /// Publishes a view to readers, and notifies everything that waits for changes of the rows. The caller must hold
+    /// the lock of the state machine.
     pub(crate) fn publish(&self, node: &Node, view: View) {
         let view = Arc::new(view);
         let before = self.watches.publish(node, &self.view, &view);
@@ -176,7 +182,7 @@ impl Shared {
         }
     }
 
-    /// Answers the linearizable reads up to a ticket.
+    /// Answers the linearizable reads up to and including `ticket`. `is_fresh` is `false` if they have timed out.
     fn on_read(&self, ticket: u64, is_fresh: bool) {
         let mut readers = self.readers.lock();
         while let Some((_, reader)) = readers.pop_front_if(|(awaited, _)| *awaited <= ticket) {
@@ -224,7 +230,7 @@ fn report_other_group(node: &Node, peer: &NodeId) {
         target: LOG_TARGET, node = %node.name(), %peer);
 }
 
-/// Microseconds, for atomics.
+/// Converts a time to microseconds, so that it fits in an `AtomicU64`.
 pub(crate) fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

@@ -1,9 +1,13 @@
-//! The decisions of the output gate: which replies wait for a persisted state, and how each one ends. Pure.
+//! The *output gate* holds back an actor's replies until the state that the actor passed to `persist` is *durable*, which
+//! means that the store has committed it. This module only decides when each reply may leave, and whether it succeeds. It
+//! performs no I/O.
 //!
-//! The calls to `persist` of one instance are numbered from 1. A reply waits for the latest call before it.
+//! Each *instance* (one run of an actor) numbers its calls to `persist` from 1. A reply waits for the latest `persist` that
+//! preceded it.
 //!
-//! A `persist` is retried for as long as an outage lasts, because the state may reflect casts, whose senders cannot learn
-//! that it was lost. After any other failure the actor exits, because its memory is ahead of the store.
+//! A `persist` is retried for as long as the store is unavailable, because the state may contain the effects of casts,
+//! whose senders cannot learn that it was lost. If a `persist` fails for good, the actor exits, because its memory has
+//! changes that the store may lack.
 //!
 //! Invariant: replies leave in the order in which they came, and a reply succeeds only if its state is durable.
 
@@ -11,19 +15,19 @@ use std::collections::VecDeque;
 
 use starlings_runtime::ExitReason;
 
-/// Most replies of one instance that wait for its state to be committed. At this limit, the actor starts no further
+/// The maximum number of replies that the gate of one instance holds back. At this limit, the actor starts no further
 /// message. With a commit every 10 ms, one actor can still answer 50,000 calls a second.
 const HELD_REPLIES_MAX: usize = 1024;
 
-/// The replies of one instance. `R` is a reply.
+/// The output gate of one instance. `R` is the type of a reply.
 pub(crate) struct Output<R> {
     /// The number of the latest call to `persist`.
     persisted: u64,
-    /// The calls up to this number are durable.
+    /// The calls to `persist` up to this number are durable.
     durable: u64,
-    /// Each reply with the number of the call that it waits for, oldest first.
+    /// Each reply with the number of the `persist` that it waits for, oldest first.
     held: VecDeque<(u64, R)>,
-    /// Whether a thread is sending replies. Later replies queue behind those, and the same thread sends them.
+    /// Whether a thread is sending replies. To keep the order, new replies are queued for that thread to send.
     is_releasing: bool,
     failure: Option<Box<Failure>>,
 }
@@ -66,29 +70,29 @@ impl<R> Output<R> {
         self.held.push_back((self.persisted, reply));
     }
 
-    /// A call to `persist` has queued its state.
+    /// Notes that a call to `persist` has queued its state.
     pub(super) const fn on_queued(&mut self) {
         self.persisted += 1;
     }
 
-    /// A call to `persist` could not queue its state. Earlier states may still become durable.
+    /// Notes that a call to `persist` could not queue its state. Earlier states may still become durable.
     pub(crate) fn on_refused(&mut self, reason: ExitReason) {
         self.persisted += 1;
         self.failure.get_or_insert_with(|| Box::new(Failure { first: self.persisted, reason }));
     }
 
-    /// The write that stands for the calls up to this number is committed.
+    /// Notes that a write was committed, which makes the calls to `persist` up to `number` durable.
     pub(super) const fn on_written(&mut self, number: u64) {
         self.durable = number;
     }
 
-    /// The write of the oldest state that is not durable has failed, and no further write follows.
+    /// Notes that a write has failed for good. No further write follows, so every `persist` that is not durable yet fails.
     pub(super) fn on_write_failed(&mut self, reason: ExitReason) {
         self.failure = Some(Box::new(Failure { first: self.durable + 1, reason }));
     }
 
-    /// Returns whether the caller is the thread that sends replies. If so, it must call [`Output::take_ready`] until that
-    /// returns `None`.
+    /// Makes the calling thread the sender of the replies, or returns `false` if a thread is already sending them. After
+    /// `true`, the caller must call [`Output::take_ready`] until it returns `None`.
     pub(super) const fn begin_release(&mut self) -> bool {
         !std::mem::replace(&mut self.is_releasing, true)
     }

@@ -1,8 +1,14 @@
-//! The writer of one instance. What the actor writes until it next yields is one [`Commit`]. One commit is in flight and one
-//! waits; a newer one is merged into the waiting one.
+//! Writes the saved state of one *instance* (one run of an actor) to its store, which is either the tables or a database.
 //!
-//! A commit is *open* while the actor adds to it, is *sealed* when the actor yields, and then *waits* for the task.
-//! That task runs while there are commits, so a save makes progress whether or not its future is polled.
+//! Everything that the actor writes until it next yields forms one [`Commit`]. A commit can contain the actor's *state*, other
+//! *changes* such as reminders, and *rows*, which hold the messages and request IDs of a durable actor.
+//!
+//! A commit is *open* while the actor adds to it, is *sealed* when the actor yields, and then *waits* for the writer's task.
+//! The task writes one commit at a time, and all commits that wait meanwhile are merged. The task runs as long as there are
+//! commits, so a save makes progress whether or not its future is polled.
+//!
+//! The caller of `save` gets the outcome from a future. A *persisted* write, which comes from `persist` or from a durable
+//! actor, has no such future. Instead, the *output gate* holds back the actor's later replies until the write is stored.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -25,20 +31,20 @@ use crate::transaction::{Encoded, Tx};
 
 const LOG_TARGET: &str = "starlings_tables::saved::writer";
 
-/// Most changes of reminders that wait for the writer of one instance. Further ones wait in their own futures.
+/// The maximum number of changes that are queued for the writer of one instance. At the limit, `commit_change` waits for room.
 const CHANGES_MAX: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Writer {
     /// What the actor has written since it last yielded.
     open: Commit,
-    /// Whether a future of `open` has been polled.
+    /// Whether any caller has begun to await the outcome of the open commit.
     is_awaited: bool,
     /// The sealed commits, merged into one.
     waiting: Commit,
     /// A commit with rows that must be tried again. It may have been applied, so it is repeated unchanged, before `waiting`.
     repeated: Option<Box<Commit>>,
-    /// The casts of the commits that have been tried.
+    /// The casts whose effects the task has tried to store, so far without success. They are reported as lost if it gives up.
     tried_casts: Casts,
     /// Whether the writer's task is running.
     is_running: bool,
@@ -79,7 +85,7 @@ impl Writer {
         true
     }
 
-    /// Takes all that has not been stored.
+    /// Takes the waiting and open commits, merged into one, together with the casts whose effects have not been stored.
     pub(super) fn take_unstored(&mut self) -> Commit {
         let mut all = std::mem::take(&mut self.waiting);
         all.append(std::mem::take(&mut self.open));
@@ -101,7 +107,9 @@ impl State {
         }
     }
 
-    /// Adds a write for which all later replies wait to the open commit. The value of a durable actor is left to the writer.
+    /// Adds a persisted write to the open commit. All later replies wait until the write is stored.
+    ///
+    /// A durable actor passes `None` as `write`, because `take_commit` fills in its state.
     pub(crate) fn add_persisted(&mut self, write: Option<StateWrite>, changes: Vec<Change>) {
         self.output.on_queued();
         let open = &mut self.writer.open;
@@ -110,7 +118,7 @@ impl State {
         open.persisted = self.output.persisted();
     }
 
-    /// Adds rows to the write that was added last.
+    /// Adds rows to the open commit. They belong to the persisted write that was added last.
     pub(crate) fn add_rows(&mut self, rows: Vec<RowChange>) {
         self.writer.open.add_rows(rows);
     }
@@ -124,7 +132,8 @@ impl State {
 
         let mut commit = std::mem::take(&mut writer.waiting);
         if let Some(book) = durable {
-            // The book already has the changes of the open commit, so their jobs and rows must be in this write too.
+            // A durable actor's state comes from its bookkeeping (`book`), which already reflects the open commit. The jobs and
+            // rows of the open commit must therefore be stored in the same transaction.
             commit.append(std::mem::take(&mut writer.open));
             commit.state = Some(book.encode());
         }
@@ -132,7 +141,7 @@ impl State {
         commit
     }
 
-    /// Notes that the open commit has the changes of the cast that is being handled, if there is one.
+    /// If the actor is handling a cast, records the cast in the open commit, so that it can be reported if the commit is lost.
     pub(crate) fn count_cast(&mut self) {
         if let Some(method) = self.cast.take() {
             self.writer.open.casts.add(method, 1);
@@ -145,7 +154,7 @@ impl State {
     }
 }
 
-/// The actor's side.
+/// The methods through which the actor queues writes and waits for them.
 impl Instance {
     /// Queues a save or a removal, and returns the future of its outcome.
     pub(crate) fn enqueue(
@@ -165,7 +174,7 @@ impl Instance {
         Ok(Box::pin(Arc::clone(self).outcome(outcome)))
     }
 
-    /// Queues a state for which all later replies wait.
+    /// Queues a state for `persist`. All later replies wait until the state is stored.
     pub(super) fn enqueue_persisted(self: &Arc<Self>, encoded: Encoded) -> Result<(), TableError> {
         self.add_to_commit(|state| {
             state.check_not_removed()?;
@@ -186,8 +195,10 @@ impl Instance {
         Arc::clone(self).outcome(outcome).await
     }
 
-    /// Waits for the outcome of a write. A handler that blocks on this future does not yield, so the first future of each commit
-    /// seals it too, at its second poll.
+    /// Waits for the outcome of a write.
+    ///
+    /// A commit is normally sealed when the actor yields, but a handler that blocks its thread on this future never yields. The
+    /// first future that awaits a commit therefore also seals the commit, when the future is polled for the second time.
     async fn outcome(
         self: Arc<Self>,
         outcome: oneshot::Receiver<Result<(), TableError>>,
@@ -201,7 +212,7 @@ impl Instance {
         outcome.await.unwrap_or(Err(TableError::Forgotten))
     }
 
-    /// Runs `add` under the instance's lock, and has the open commit sealed when the actor next yields.
+    /// Runs `add` under the instance's lock, and arranges for the open commit to be sealed when the actor next yields.
     pub(crate) fn add_to_commit(
         self: &Arc<Self>,
         add: impl FnOnce(&mut State) -> Result<(), TableError>,
@@ -252,7 +263,7 @@ impl Instance {
             let sample = timing.sample();
             let permit = WritePermit::wait(&self.tables, &self.pid, bytes).await;
 
-            // Taken only here, so that commits are also merged during the wait for a permit.
+            // The commit is taken only after the wait for a permit, so that it includes the commits that were sealed meanwhile.
             let commit = self.state.lock().take_commit();
             let next_write = match permit {
                 Ok(permit) => self.write_all(&permit, commit, &timing).await,
@@ -284,8 +295,10 @@ impl Instance {
         }
     }
 
-    /// Writes a commit as a whole. If the store refuses its content, as it does a reminder for a full queue or for another
-    /// store, writes each part separately, so that only the refused one fails. The commit of a durable actor is never split.
+    /// Writes a commit, in one transaction if possible.
+    ///
+    /// The store may refuse the content, for example a reminder whose queue is full or is in another store. The state and each
+    /// change are then written separately, so that a refused change fails alone. The commit of a durable actor is never split.
     async fn write_all(
         &self,
         permit: &WritePermit,
@@ -308,7 +321,7 @@ impl Instance {
             if let Err(error) = &outcome
                 && (part.state.is_some() || is_outage(error))
             {
-                // The rest shares this outcome: it may depend on the state, and an outage would fail it too.
+                // The remaining changes fail with this part. They may depend on the state, and an outage would fail them too.
                 part.append(commit);
                 return self.finish(part, outcome, timing);
             }
@@ -345,7 +358,10 @@ impl Instance {
         Ok(())
     }
 
-    /// Runs a commit that is fenced by the record's owner, and tells the input gate what its outcome shows.
+    /// Runs a transaction that commits only if this instance still owns the saved state.
+    ///
+    /// The outcome can show that the instance is still the owner, or that it was replaced. Both findings are passed to the
+    /// *input gate*, which decides whether the actor may begin its next message.
     pub(crate) async fn commit_as_owner(
         &self,
         permit: &WritePermit,
@@ -371,7 +387,7 @@ impl Instance {
         outcome
     }
 
-    /// Answers those who wait for a commit, or queues it again.
+    /// Sends the outcome of a commit to its callers, or queues the commit again if it must be retried.
     fn finish(
         &self,
         mut commit: Commit,
@@ -399,7 +415,8 @@ impl Instance {
         NextWrite::AtOnce
     }
 
-    /// A persisted state outlasts an outage, because it may reflect casts, whose senders cannot learn of its loss.
+    /// Whether a failed commit must be tried again. A persisted write is retried after a temporary error, because it may
+    /// contain the effects of casts, whose senders cannot learn of its loss.
     fn must_retry(&self, persisted: u64, error: &TableError) -> bool {
         let is_temporary =
             is_outage(error) || matches!(error, TableError::Contended | TableError::Database(_));
@@ -438,7 +455,7 @@ impl Instance {
         self.release_replies();
     }
 
-    /// An instance that was replaced or has exited is refused in ordinary operation, which is no failure of the store.
+    /// Reports a failed save, unless the instance was replaced or has exited. Those refusals are no fault of the store.
     fn report_failed_save(&self, timing: &Timing, error: &TableError) {
         if !matches!(error, TableError::Replaced | TableError::NoProc) {
             timing.note_failure();
@@ -449,7 +466,10 @@ impl Instance {
         }
     }
 
-    /// Sends the outcome to all callers. An error cannot be cloned, so the newest save gets the original, or else the newest change.
+    /// Sends the outcome to all callers of a commit.
+    ///
+    /// An error cannot be cloned, so only the caller of the newest save gets the original. If the commit has no save, the
+    /// caller of the newest change gets it.
     fn answer(&self, commit: Commit, outcome: Result<(), TableError>) {
         let is_save = !commit.callers.is_empty();
         let mut callers: Vec<Caller> =
@@ -472,7 +492,7 @@ impl Instance {
         }
     }
 
-    /// The error of a commit, for each of its callers but one.
+    /// Builds an approximate copy of an error, for the callers that do not get the original.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others are states of the tables")]
     fn copy_of(&self, error: &TableError) -> TableError {
         match error {
@@ -481,7 +501,7 @@ impl Instance {
             TableError::PersistFailed => TableError::PersistFailed,
             TableError::Contended => TableError::Contended,
             TableError::Overloaded => TableError::Overloaded,
-            // Only one caller can settle a write.
+            // `Unknown` carries the means to learn the write's outcome later, which only one caller can have.
             TableError::Unknown(_) | TableError::Forgotten => TableError::Forgotten,
             TableError::Database(why) => TableError::Database(why.clone()),
             TableError::NoQuorum(cause) => TableError::NoQuorum(cause.clone()),
@@ -515,7 +535,7 @@ fn yield_once() -> impl Future<Output = ()> {
     })
 }
 
-/// Some errors can occur without any wait, so a retry without a pause would spin.
+/// Decides whether to pause before a retry. Some errors can occur without any wait, so a retry without a pause would spin.
 const fn retry_after(error: &TableError) -> NextWrite {
     let can_fail_at_once = matches!(
         error,
