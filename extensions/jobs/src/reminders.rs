@@ -149,6 +149,10 @@ pub struct Reminders {
 #[derive(Default)]
 struct Declared(RwLock<OrdSet<&'static str>>);
 
+/// The actor types for which this node has warned that their reminders can repeat.
+#[derive(Default)]
+struct Warned(RwLock<OrdSet<&'static str>>);
+
 impl Reminders {
     /// The name of the queue that holds all reminders. Use it to inspect, retry or pause them.
     pub const QUEUE: &str = "starlings.reminders";
@@ -194,6 +198,12 @@ impl Reminders {
             Box::pin(async move { deliver(&*call, &node, job, args).await })
         });
         self.worker.settings.on_start.push(declare::<A>);
+        if codec_of::<A>().is_some_and(|codec| !may_end::<A, C, R>(codec)) {
+            self.worker.settings.on_start.push(|node| {
+                warn_of_repeats(node, A::NAME);
+                Ok(())
+            });
+        }
         Self { worker: self.worker.handler(A::NAME, handler) }
     }
 
@@ -240,6 +250,25 @@ fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
     Ok(())
 }
 
+/// Returns `None` unless the actor type is durable.
+fn codec_of<A: Addressable>() -> Option<Codec> {
+    A::durable_codec()?.downcast_ref::<Codec>().copied()
+}
+
+/// Whether the commit of a handler may end a reminder whose closure returns a `C`. With `durable = true`, programs may rely on the
+/// retry of whatever their future does after a call (D168).
+fn may_end<A: Addressable, C: 'static, R: 'static>(codec: Codec) -> bool {
+    codec.is_strict || TypeId::of::<C>() == TypeId::of::<RefCall<A, R>>()
+}
+
+fn warn_of_repeats(node: &Node, actor_type: &'static str) {
+    let is_first = node.extension(Warned::default).0.write().insert(actor_type);
+    if is_first {
+        tracing::warn!(node = %node.name(), kind = actor_type,
+            "the reminders of a durable actor can take effect twice, because the closure of `Reminders::deliver` does not return the call itself: return the call without `async`, use `durable = Strict`, or give the calls idempotency keys");
+    }
+}
+
 pub(crate) fn cancel_all(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
     let queue = store_of(tx.node()).queue(Reminders::QUEUE);
     queue.cancel_reminders_within(tx, &actor.kind, &actor.key)
@@ -283,11 +312,8 @@ where
         let answer = call(actor, reminder).into_future();
         async { answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of) }
     };
-    let codec = A::durable_codec().and_then(|codec| codec.downcast_ref::<Codec>().copied());
-    // With `durable = true`, programs may rely on the retry of whatever their future does after a call.
-    let is_one_call = TypeId::of::<C>() == TypeId::of::<RefCall<A, R>>();
-    let outcome = if let Some(codec) = codec {
-        let may_end = is_one_call || codec.is_strict;
+    let outcome = if let Some(codec) = codec_of::<A>() {
+        let may_end = may_end::<A, C, R>(codec);
         if may_end {
             // Each earlier run of this job has delivered one occurrence.
             let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
