@@ -25,6 +25,10 @@ pub(super) async fn discard(session: &mut Session, mut words: Words<'_>) -> Outc
     control(session, Control::Discard(message_id(&mut words)?), words).await
 }
 
+pub(super) async fn force_discard(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    control(session, Control::ForceDiscard(message_id(&mut words)?), words).await
+}
+
 pub(super) async fn is_switched(session: &mut Session, words: Words<'_>) -> Outcome {
     control(session, Control::IsSwitched, words).await
 }

@@ -50,6 +50,12 @@ pub enum DurableError {
         "the call sends to an actor whose backlog has reached its limit of 64 MiB: retry later, and see `durable list` in the shell"
     )]
     BacklogFull,
+    /// [`discard`](super::Undelivered::discard) needs the receiver's answer, and has not got it. Do not send a substitute yet.
+    #[error(
+        "the message may have taken effect, or may still do so ({}): discard it when its receiver answers, or check the receiver and use `force_discard`, or `durable force-discard` in the shell",
+        Escaped(.0)
+    )]
+    DiscardUnconfirmed(String),
 }
 
 impl DurableError {
@@ -68,6 +74,7 @@ impl DurableError {
             | Self::Full
             | Self::RequestIdsFull
             | Self::BacklogFull
+            | Self::DiscardUnconfirmed(_)
             | Self::Store(_) => true,
         }
     }
@@ -86,7 +93,7 @@ pub trait Idempotent<R> {
     /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.
     ///
     /// # Errors
-    /// Any [`DurableError`] except `Store`.
+    /// Any [`DurableError`] except `Store` and `DiscardUnconfirmed`.
     #[doc(alias("request id", "deduplication", "exactly once"))]
     fn idempotency_key(self, request_id: &str) -> BoxFuture<'static, Result<R, DurableError>>;
 }

@@ -4,9 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{CallError, ChildSpec, Cx, Node, NodeId, Reply, actor, spec};
+use starlings_runtime::{
+    CallError, ChildSpec, Cx, Node, NodeId, REF_TIMEOUT_DEFAULT, RefError, Reply, actor, spec,
+};
 use tokio::sync::Semaphore;
 
+use super::ledger::Address;
+use super::stored::decode;
+use super::upkeep::Upkeep;
+use super::waking::is_lasting;
+use super::wire::{Request, Response, encode};
 use super::{DurableError, Undelivered};
 use crate::replica::creation::{Created, Part};
 use crate::service::Tables;
@@ -31,6 +38,8 @@ pub enum Control {
     IsSwitched,
     /// Calls [`Tables::switch_durable_format`].
     Switch,
+    /// Calls [`Undelivered::force_discard`] on the message with this id.
+    ForceDiscard(String),
 }
 
 #[derive(Debug)]
@@ -68,6 +77,10 @@ impl Control {
             Self::Discard(id) => {
                 let Some(message) = find(tables, id).await? else { return Ok(false) };
                 message.discard().await
+            }
+            Self::ForceDiscard(id) => {
+                let Some(message) = find(tables, id).await? else { return Ok(false) };
+                message.force_discard().await
             }
             Self::IsSwitched => Ok(tables.durable_format().await? == DurableFormat::Rows),
             Self::Switch => tables.switch_durable_format().await.map(|_converted| true),
@@ -115,6 +128,38 @@ impl Controller {
             drop(permit);
         });
     }
+
+    #[call]
+    fn has_type(&self, actor: String, cx: &mut Cx<Self>) -> bool {
+        Upkeep::receiver(cx.node(), &actor).is_some()
+    }
+
+    /// Takes an encoded address and request. The inner error says why the actor does not run.
+    #[call]
+    fn forward(&self, encoded: Vec<u8>, reply: Reply<Result<Vec<u8>, String>>, cx: &mut Cx<Self>) {
+        let Some((to, request)) = decode::<(Address, Request)>(&encoded) else {
+            let why = "the request is that of a later release";
+            return reply.fail(CallError::BadMessage(why.to_owned()));
+        };
+        let Some(receiver) = Upkeep::receiver(cx.node(), &to.actor) else {
+            return reply.fail(CallError::NoProc);
+        };
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            return reply.fail(CallError::Overloaded);
+        };
+
+        let node = cx.node().clone();
+        cx.task(async move {
+            let outcome = receiver.ask(&node, to.parts(), &request).await;
+            drop(permit);
+            match outcome {
+                Ok(response) => reply.send(Ok(encode(&response))),
+                Err(RefError::Call(error)) => reply.fail(error),
+                Err(error) if is_lasting(&node, &error) => reply.send(Err(error.to_string())),
+                Err(_) => reply.fail(CallError::NoProc),
+            }
+        });
+    }
 }
 
 pub(crate) async fn ask_to_create(
@@ -125,6 +170,29 @@ pub(crate) async fn ask_to_create(
 ) -> Result<Created, CallError> {
     let controller = node.on(target).named::<Controller>(CONTROLLER).await?;
     controller.create(part).timeout(timeout).await
+}
+
+pub(super) async fn ask_for_type(
+    node: &Node,
+    target: &NodeId,
+    actor: &str,
+) -> Result<bool, CallError> {
+    let controller = node.on(target).named::<Controller>(CONTROLLER).await?;
+    controller.has_type(actor.to_owned()).await
+}
+
+pub(super) async fn ask_to_forward(
+    node: &Node,
+    target: &NodeId,
+    to: &Address,
+    request: &Request,
+) -> Result<Response, RefError> {
+    let controller = node.on(target).named::<Controller>(CONTROLLER).await?;
+    // The target's own call must time out first.
+    match controller.forward(encode(&(to, request))).timeout(2 * REF_TIMEOUT_DEFAULT).await? {
+        Ok(response) => Ok(Response::decode(&response)),
+        Err(why) => Err(RefError::Unavailable(format!("{to} ({why})"))),
+    }
 }
 
 async fn find(tables: &Tables, id: &str) -> Result<Option<Undelivered>, DurableError> {

@@ -37,7 +37,7 @@ use super::wire::{Message, encode};
 use crate::state::instance::Instance;
 pub(super) use listing::{InOutbox, undelivered};
 pub(super) use markers::{Marker, wake_senders};
-pub(super) use serving::{call, deliver, release, repair, wake};
+pub(super) use serving::{admit_line, call, deliver, release, repair, wake};
 
 /// How long a change of the ledger that may be lost waits for a handler's commit to include it. A longer time saves writes, but
 /// keeps more lines and marks in each of them.

@@ -22,6 +22,8 @@ pub(super) struct Inbox {
     /// The channel that was read last. Channels take turns, so that a busy sender starves no other.
     last: Channel,
     ready: VecDeque<Delivery>,
+    /// The keys of discarded messages that a read which is under way may still return.
+    discarded: OrdSet<Vec<u8>>,
     /// Whether a message has left `ready`, but is not covered by `last_commit` yet.
     is_handling: bool,
     /// The number of the commit that must be stored before the next read.
@@ -67,7 +69,8 @@ impl Inbox {
 
     pub(super) fn on_read(&mut self, mut channels: Vec<Channel>, page: &RowPage, now: u64) {
         for rows in by_channel(&page.rows) {
-            self.ready.extend(rows.iter().map_while(|row| Delivery::if_due(row, now)));
+            let kept = rows.iter().filter(|row| !self.discarded.contains(&row.key));
+            self.ready.extend(kept.map_while(|row| Delivery::if_due(row, now)));
         }
 
         let Some(end) = page.rows.last().filter(|_| page.has_more) else {
@@ -92,6 +95,19 @@ impl Inbox {
     pub(super) const fn on_handled(&mut self, commit: u64) {
         self.is_handling = false;
         self.last_commit = commit;
+    }
+
+    /// The commit with this number deletes the message. The caller must wake its channel.
+    pub(super) fn on_discarded(&mut self, key: Vec<u8>, commit: u64) {
+        self.ready.retain(|delivery| delivery.key != key);
+        self.discarded.insert(key);
+        self.last_commit = commit;
+    }
+
+    /// Returns the commit for which the driver must wait before its next read. That commit covers all discards so far.
+    pub(super) fn prepare_read(&mut self) -> u64 {
+        self.discarded = OrdSet::new();
+        self.last_commit
     }
 
     pub(super) fn is_all_handled(&self) -> bool {
@@ -122,6 +138,19 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_discarded_message_is_not_handled_whether_its_read_ends_before_or_after() {
+        let value = crate::durable::wire::encode(&MessageRow::default());
+        let rows = [1, 2, 3].map(|key| StoredRow { key: vec![key], value: value.clone().into() });
+        let mut inbox = Inbox::default();
+
+        inbox.on_discarded(vec![1], 7);
+        inbox.on_read(Vec::new(), &RowPage { rows: rows.into(), has_more: false }, 0);
+        inbox.on_discarded(vec![2], 8);
+        assert_eq!(inbox.take_next().unwrap().key, [3]);
+        assert_eq!(inbox.prepare_read(), 8);
+    }
 
     /// The task runs on another thread than the actor, so it can see the inbox in the middle of a handler.
     #[test]

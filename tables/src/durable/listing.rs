@@ -1,10 +1,11 @@
-//! Lists, retries and discards the messages that wait. None of this needs their senders or receivers to run.
+//! Lists, retries and discards the messages that wait. With rows, none of this needs their senders to run.
 
 use std::time::Duration;
 
 use starlings_runtime::{Node, REF_TIMEOUT_DEFAULT};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::inbox::Delivery;
 use super::stored::{
     Channel, MESSAGES, MessageRow, actor_text, beginning_with, by_channel, decode, millis, take,
 };
@@ -47,6 +48,13 @@ pub(super) enum Place {
     Outbox(embedded::InOutbox),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repair {
+    Retry,
+    Discard,
+    ForceDiscard,
+}
+
 impl Undelivered {
     /// Ends the pause before the next attempt, which follows within 5 s if a node hosts the receiver. Returns `false` if the message
     /// has been handled or discarded.
@@ -54,37 +62,57 @@ impl Undelivered {
     /// # Errors
     /// `Store`, or in the format `Embedded`, `Call` if the sender cannot be reached.
     pub async fn retry(&self) -> Result<bool, DurableError> {
-        self.repair(false).await
+        self.repair(Repair::Retry).await
     }
 
-    /// Deletes the message, without undoing the sender's changes. Returns `false` if it is gone already.
+    /// Deletes the message, without undoing the sender's changes. Returns `false` if it has been handled or discarded.
     ///
-    /// After `true`, the message never takes effect: a receiver that is just handling it fails to commit, and restarts. In the
-    /// format `Embedded`, or if the receiver has another store, an attempt may have succeeded unnoticed, or may still succeed, so
-    /// check the receiver before you send a substitute.
+    /// After `true`, the message never takes effect, so you can send a substitute. The receiver decides this between two messages.
+    /// If no connected node hosts it, or it cannot start, the message is deleted directly; an instance that handles the message
+    /// nevertheless fails to commit, and restarts.
+    ///
+    /// In the format `Embedded`, an attempt may have succeeded unnoticed, or may still succeed, so check the receiver first.
+    ///
+    /// # Errors
+    /// `DiscardUnconfirmed` if the receiver runs but does not answer. Also if it does not run, and either has another store, or the
+    /// message was sent before the switch to rows. Otherwise those of [`retry`](Self::retry).
+    /// After an error, the message may have been discarded.
+    pub async fn discard(&self) -> Result<bool, DurableError> {
+        self.repair(Repair::Discard).await
+    }
+
+    /// Deletes the message without asking its receiver. Use this if [`discard`](Self::discard) keeps failing, because the receiver
+    /// hangs or is gone for good. Returns `false` if the message is gone already.
+    ///
+    /// The message may have taken effect, or may still do so. A receiver that is just handling it may restart, and lose the casts and
+    /// calls of that commit.
     ///
     /// # Errors
     /// Those of [`retry`](Self::retry). The message may then have been discarded.
-    pub async fn discard(&self) -> Result<bool, DurableError> {
-        self.repair(true).await
+    pub async fn force_discard(&self) -> Result<bool, DurableError> {
+        self.repair(Repair::ForceDiscard).await
     }
 
-    async fn repair(&self, discards: bool) -> Result<bool, DurableError> {
+    async fn repair(&self, repair: Repair) -> Result<bool, DurableError> {
         let (key, receivers) = match &self.place {
             Place::Row { key, receivers } => (key, receivers),
-            Place::Outbox(place) => return place.repair(&self.node, discards).await,
+            Place::Outbox(place) => return place.repair(&self.node, repair != Repair::Retry).await,
         };
         let tables = Tables::of(&self.node);
         let Some(value) = tables.find_row(MESSAGES, key.clone()).await? else { return Ok(false) };
         let mut row = MessageRow::decode(&value).unwrap_or_default();
 
-        let is_done = if discards {
-            tables.change_rows(&[take(MESSAGES, key.clone())]).await?
-        } else if let Some(failure) = &mut row.failure {
-            failure.retry_at = 0;
-            tables.change_rows(&[row.update(key.clone())]).await?
-        } else {
-            true
+        let is_done = match (repair, &mut row.failure) {
+            (Repair::Retry, None) => true,
+            (Repair::Retry, Some(failure)) => {
+                failure.retry_at = 0;
+                tables.change_rows(&[row.update(key.clone())]).await?
+            }
+            (Repair::Discard, _) => {
+                let message = Delivery { key: key.clone(), row: row.clone() };
+                Box::pin(tables.discard_message(&message)).await?
+            }
+            (Repair::ForceDiscard, _) => tables.change_rows(&[take(MESSAGES, key.clone())]).await?,
         };
 
         if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == row.actor) {

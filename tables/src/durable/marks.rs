@@ -60,14 +60,7 @@ pub(super) async fn deliver<A: Durable>(
     stamp: u64,
     messages: &[Message],
 ) -> Result<Response, Response> {
-    let instance = instance_of(cx);
-    let Stored { mark, floor } = instance.read_mark(line).await?;
-    let line_floor = instance.state.lock().book().releases.floor_for(line, floor);
-    if stamp <= FLOOR_MIN || (mark.is_none() && stamp <= line_floor) {
-        return Err(Response::Stale { floor });
-    }
-
-    let mut through = mark.unwrap_or(0);
+    let mut through = instance_of(cx).admit_line(line, stamp).await?;
     if let Some((number, message)) =
         (first..=u64::MAX).zip(messages).find(|(number, _)| *number > through)
     {
@@ -78,6 +71,16 @@ pub(super) async fn deliver<A: Durable>(
 }
 
 impl Instance {
+    /// Returns the number of the line's last applied message, or refuses a stamp that a release may cover.
+    pub(super) async fn admit_line(&self, line: LineId, stamp: u64) -> Result<u64, Response> {
+        let Stored { mark, floor } = self.read_mark(line).await?;
+        let line_floor = self.state.lock().book().releases.floor_for(line, floor);
+        if stamp <= FLOOR_MIN || (mark.is_none() && stamp <= line_floor) {
+            return Err(Response::Stale { floor });
+        }
+        Ok(mark.unwrap_or(0))
+    }
+
     pub(super) async fn release_mark(
         self: &Arc<Self>,
         line: LineId,

@@ -9,7 +9,7 @@
 //!   commit before its writer is answered. The takeover is a commit too, so the replica also has those of earlier instances.
 //! - No message overtakes another, because a replica has a prefix of the log, and a channel is read from its start.
 //! - No announced message is missed, because the replica must have reached the log position in the wake-up, in the same Raft group.
-//! - The replica may lack a discard or a later takeover. Then the commit fails, because it requires the row and checks the owner.
+//! - The replica may lack a direct discard or a later takeover. Then the commit fails, because it requires the row and checks the owner.
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl Instance {
             let is_handled = self.resume_until(|book| book.inbox.is_all_handled()).await;
 
             // Until the commit has deleted the rows, another read would return the same messages.
-            let number = self.state.lock().book().inbox.last_commit;
+            let number = self.state.lock().book().inbox.prepare_read();
             if !self.is_stored(number).await {
                 return;
             }

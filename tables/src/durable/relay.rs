@@ -9,11 +9,16 @@ use starlings_runtime::NodeInstance;
 use super::DurableError;
 use super::inbox::Delivery;
 use super::ledger::Address;
-use super::stored::{ALONE, Channel, MESSAGES, Origin, by_channel, delete, millis};
-use super::waking::{Receiver, report_undelivered};
+use super::route::Route;
+use super::stored::{
+    ALONE, Channel, MARKS, MESSAGES, Origin, by_channel, clock_name, delete, millis, put,
+};
+use super::waking::report_undelivered;
 use super::wire::{Request, Response};
+use crate::error::TableError;
+use crate::proto::keys::bytes_of;
 use crate::service::Tables;
-use crate::store::RowPage;
+use crate::store::{RowPage, StateKey};
 
 /// Most messages of one round, and so the most marks that a crash leaves behind.
 const ROUND_LEN_MAX: usize = 64;
@@ -24,7 +29,7 @@ const MARGIN: u64 = 1 << 16;
 #[derive(Clone)]
 pub(super) struct Relay {
     pub(super) tables: Tables,
-    pub(super) receiver: Receiver,
+    pub(super) route: Route,
     pub(super) to: Address,
 }
 
@@ -33,9 +38,7 @@ impl Relay {
     pub(super) async fn run(&self, mut channels: &[Channel]) -> Result<Vec<Channel>, DurableError> {
         let mut unfinished = Vec::new();
         while let Some(first) = self.read(channels, 1).await?.rows.pop() {
-            let floor = self.floor().await?;
-            // A receiver with a ledger may not have stored its floor yet.
-            self.ask(&Request::Release { line: 0, stamp: floor }).await?;
+            let floor = self.stored_floor().await?;
             let host = match self.ask(&Request::Find { key: first.key.clone() }).await {
                 Ok(Response::Missing { host }) => Some(host),
                 // Release 0.1.4 has no rows.
@@ -44,9 +47,10 @@ impl Relay {
             };
 
             // Only a row that still exists proves that the receiver has another store.
-            if self.tables.find_row(MESSAGES, first.key).await?.is_none() {
+            if self.is_gone(&first.key).await? {
                 break;
             }
+            self.tables.note_relay_to(&self.to.state_key()).await?;
             let page = self.read(channels, ROUND_LEN_MAX).await?;
             let mut applied = Vec::new();
             for rows in by_channel(&page.rows) {
@@ -67,6 +71,34 @@ impl Relay {
             }
         }
         Ok(unfinished)
+    }
+
+    /// Lets a receiver whose store lacks the row mark the message without handling it. Returns `false` if it is too late.
+    pub(super) async fn discard(
+        &self,
+        message: &Delivery,
+        host: NodeInstance,
+    ) -> Result<bool, DurableError> {
+        let stamp = self.stored_floor().await?.saturating_add(MARGIN);
+        if self.is_gone(&message.key).await? {
+            return Ok(false);
+        }
+
+        let Origin { line, number } = message.row.place(&message.key);
+        let response = self.ask(&Request::Skip { host, line, stamp, number }).await?;
+        if matches!(response, Response::Done | Response::Applied { .. }) {
+            // The mark has decided. After an error, the next round deletes the row.
+            let _ = self.finish(std::slice::from_ref(message)).await;
+            Ok(response == Response::Done)
+        } else if self.is_gone(&message.key).await? {
+            Ok(false)
+        } else {
+            Err(DurableError::Failed("the receiver is busy, or has moved".to_owned()))
+        }
+    }
+
+    async fn is_gone(&self, key: &[u8]) -> Result<bool, TableError> {
+        Ok(self.tables.find_row(MESSAGES, key.to_vec()).await?.is_none())
     }
 
     /// Returns whether the message is applied.
@@ -126,6 +158,13 @@ impl Relay {
         Ok(())
     }
 
+    async fn stored_floor(&self) -> Result<u64, DurableError> {
+        let floor = self.floor().await?;
+        // A receiver with a ledger may not have stored its floor yet.
+        self.ask(&Request::Release { line: 0, stamp: floor }).await?;
+        Ok(floor)
+    }
+
     async fn floor(&self) -> Result<u64, DurableError> {
         let empty = Request::Deliver { line: 0, stamp: 0, first: 1, messages: Vec::new() };
         if let Response::Stale { floor } = self.ask(&empty).await? {
@@ -144,7 +183,7 @@ impl Relay {
     }
 
     async fn ask(&self, request: &Request) -> Result<Response, DurableError> {
-        let response = self.receiver.ask(self.tables.node(), self.to.parts(), request).await?;
+        let response = self.route.ask(self.tables.node(), &self.to, request).await?;
         if let Response::Refused(why) = response {
             Err(DurableError::Failed(why))
         } else {
@@ -155,4 +194,24 @@ impl Relay {
     fn now(&self) -> u64 {
         millis(self.tables.node().platform().wall_clock())
     }
+}
+
+impl Tables {
+    /// Whether messages for this kind or singleton have gone to another store, so that one may be applied although its row exists.
+    pub(super) async fn has_relayed_to(&self, receiver: &StateKey) -> Result<bool, TableError> {
+        Ok(self.find_row(MARKS, relayed_key(receiver)).await?.is_some())
+    }
+
+    /// Must precede the read of the rows that are relayed.
+    async fn note_relay_to(&self, receiver: &StateKey) -> Result<(), TableError> {
+        if !self.has_relayed_to(receiver).await? {
+            self.change_rows(&[put(MARKS, relayed_key(receiver), &())]).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Frozen: stores have it.
+fn relayed_key(receiver: &StateKey) -> Vec<u8> {
+    bytes_of(&("relayed", clock_name(receiver)))
 }

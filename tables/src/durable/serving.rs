@@ -18,6 +18,7 @@ use super::stored::{MESSAGES, Origin};
 use super::turn::{abort_turn, end_turn};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
 use super::{Durable, embedded, local_calls, marks, receiving};
+use crate::service::Tables;
 
 /// Answers an encoded `Request`.
 pub async fn serve<A: Durable>(
@@ -47,6 +48,9 @@ pub async fn serve<A: Durable>(
             Response::Done
         }
         Request::Resume => resume(actor, cx).await?,
+        Request::Discard { key } => Box::pin(instance.discard_row(key))
+            .await
+            .unwrap_or_else(|error| Response::Refused(error.to_string())),
 
         // Reminders.
         Request::Watch(ticket) => instance.watch(ticket),
@@ -63,13 +67,16 @@ pub async fn serve<A: Durable>(
         },
 
         // Messages from a sender that has another store, or whose store has the format of 0.1.4.
-        Request::Find { key } => {
-            match Box::pin(instance.tables.find_row_if_switched(MESSAGES, key)).await {
-                Ok(None) => Response::Missing { host: cx.node().instance().clone() },
-                Ok(Some(_)) | Err(_) => Response::Done,
-            }
+        Request::Find { key } => Box::pin(find(&instance.tables, key)).await,
+        Request::Relay { host, .. } | Request::Skip { host, .. }
+            if host != *cx.node().instance() =>
+        {
+            Response::NotBegun
         }
-        Request::Relay { host, .. } if host != *cx.node().instance() => Response::NotBegun,
+        Request::Skip { line, stamp, number, .. } => {
+            let skipped = Box::pin(instance.skip(Origin { line, number }, stamp)).await;
+            skipped.unwrap_or_else(|refusal| refusal)
+        }
         Request::Relay { line, stamp, number, message, .. } => {
             deliver(actor, cx, Origin { line, number }, stamp, &[message]).await
         }
@@ -113,6 +120,13 @@ async fn on_call<A: Durable>(
     let response = embedded::call(actor, cx, &call);
     respond(call.reply, &response);
     Ok(())
+}
+
+async fn find(tables: &Tables, key: Vec<u8>) -> Response {
+    match tables.find_row_if_switched(MESSAGES, key).await {
+        Ok(None) => Response::Missing { host: tables.node().instance().clone() },
+        Ok(Some(_)) | Err(_) => Response::Done,
+    }
 }
 
 /// Applies consecutive messages of one sender, except those that were applied before.

@@ -36,6 +36,11 @@ impl Upkeep {
         }
     }
 
+    /// Finds an actor type that this node runs, or to which it sends.
+    pub(super) fn receiver(node: &Node, actor: &str) -> Option<Receiver> {
+        node.find_extension::<Self>()?.receivers.lock().get(actor).copied()
+    }
+
     async fn drive(self: Arc<Self>, tables: Tables) {
         let relaying = async {
             while !tables.node().is_closing() {

@@ -12,6 +12,7 @@ use super::Durable;
 use super::inbox::WOKEN_MAX;
 use super::ledger::Address;
 use super::relay::Relay;
+use super::route::Route;
 use super::row_store::PAGE_LEN;
 use super::stored::{Channel, actor_text};
 use super::wire::{Request, Response, encode};
@@ -52,14 +53,8 @@ impl Receiver {
         Ok(Response::decode(&(self.call)(node, to, encode(request).into()).await?))
     }
 
-    /// A singleton is taken to be in the default scope.
-    pub(super) fn address_of(self, StateKey { kind, key }: &StateKey) -> Address {
-        let namespace = if kind.is_empty() {
-            Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned())
-        } else {
-            Namespace::Kind(kind.to_string())
-        };
-        Address { actor: self.name.to_owned(), namespace, key: key.to_string() }
+    pub(super) fn address_of(self, actor: &StateKey) -> Address {
+        address_of(self.name, actor)
     }
 }
 
@@ -75,6 +70,16 @@ impl WakeUps {
         all.insert(to, waiting);
         Some(channels)
     }
+}
+
+/// A singleton is taken to be in the default scope.
+pub(super) fn address_of(actor_type: &str, StateKey { kind, key }: &StateKey) -> Address {
+    let namespace = if kind.is_empty() {
+        Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned())
+    } else {
+        Namespace::Kind(kind.to_string())
+    };
+    Address { actor: actor_type.to_owned(), namespace, key: key.to_string() }
 }
 
 /// Tells a receiver, in the background, to read these channels. They must be sorted.
@@ -108,7 +113,11 @@ pub(super) fn wake(
             let request = Request::Read { channels: channels.clone(), position };
             let outcome = receiver.ask(&own, to.parts(), &request).await;
             if outcome.is_ok() && may_have_other_store(&own, &to.state_key()).await {
-                let relay = Relay { tables: tables.clone(), receiver, to: to.clone() };
+                let relay = Relay {
+                    tables: tables.clone(),
+                    route: Route::Direct(receiver),
+                    to: to.clone(),
+                };
                 let unfinished = Box::pin(relay.run(&channels)).await.unwrap_or_default();
                 wake_ups.0.lock().entry(to.clone()).or_default().extend(unfinished);
             }

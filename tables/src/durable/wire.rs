@@ -43,6 +43,10 @@ pub(super) enum Request {
     Find { key: Vec<u8> },
     /// Like `Deliver`, but only on the node that has answered `Missing`.
     Relay { host: NodeInstance, line: LineId, stamp: u64, number: u64, message: Message },
+    /// Delete the message with this key, and answer `Done`. Otherwise answer `Applied` or `Missing`.
+    Discard { key: Vec<u8> },
+    /// Like `Relay`, but only store the mark, and answer `Done`. Answer `Applied` if the mark exists.
+    Skip { host: NodeInstance, line: LineId, stamp: u64, number: u64 },
 }
 
 /// The reminder for which a call is made.

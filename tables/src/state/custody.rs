@@ -95,11 +95,15 @@ impl SavedType {
         }
     }
 
-    /// Its hosts on the other connected nodes.
-    fn other_hosts(&self, node: &Node) -> Vec<AnyPid> {
+    fn hosts(&self, node: &Node) -> Vec<AnyPid> {
         let kind = matches!(self, Self::Kind(_)).then(|| self.name());
         let actor = Recipient { kind, name: self.name() };
-        let mut hosts = registry_of(node).map(|it| it.hosts(node, actor)).unwrap_or_default();
+        registry_of(node).map(|registry| registry.hosts(node, actor)).unwrap_or_default()
+    }
+
+    /// Its hosts on the other connected nodes.
+    fn other_hosts(&self, node: &Node) -> Vec<AnyPid> {
+        let mut hosts = self.hosts(node);
         hosts.retain(|host| host.instance() != node.instance());
         hosts
     }
@@ -322,6 +326,11 @@ impl Inner {
             (StoreVerdict::Shared, SideVerdict::Majority) => Some(Ok(())),
         }
     }
+}
+
+/// The hosts of an actor, on this node and the connected ones.
+pub(crate) fn hosts_of(node: &Node, actor: &StateKey) -> Vec<AnyPid> {
+    SavedType::of(actor).hosts(node)
 }
 
 fn presence(node: &Node, host: &starlings_runtime::NodeId) -> Presence {

@@ -30,6 +30,7 @@ fn the_shell_retries_and_discards_messages_even_without_a_host() {
         assert_eq!(shop.ok(&format!("durable retry {id}")), true);
         assert_eq!(shop.ok(&format!("durable discard {id} shop@a")), true);
         assert_eq!(shop.ok(&format!("durable discard {id}")), false);
+        assert_eq!(shop.ok(&format!("durable force-discard {id}")), false);
     }
     assert_eq!(shop.ok("durable list")["total"], 0);
     assert!(shop.refused("durable retry 7").contains("16 hexadecimal digits"));

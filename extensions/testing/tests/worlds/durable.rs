@@ -2,6 +2,7 @@
 
 mod clearing;
 mod deliveries;
+mod discards;
 mod fields;
 mod jobs;
 mod operating;
@@ -75,6 +76,11 @@ impl Account {
     #[call]
     fn deposit(&mut self, amount: i64) {
         self.balance += amount;
+    }
+
+    #[cast]
+    fn tip(&mut self) {
+        self.balance += 1;
     }
 
     #[call]

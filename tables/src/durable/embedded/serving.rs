@@ -21,7 +21,7 @@ pub(in crate::durable) fn deliver<A: Durable>(
     messages: &[Message],
 ) -> Result<Response, Response> {
     let instance = instance_of(cx);
-    let mark = instance.state.lock().book().ledger.admit(line, stamp)?;
+    let mark = admit_line(&instance, line, stamp)?;
     let mut through = mark;
     for (number, message) in (first..=u64::MAX).zip(messages).filter(|(number, _)| *number > mark) {
         match apply(actor, cx, message, &mut |_, _| Receipt::Mark(line, number)) {
@@ -35,6 +35,15 @@ pub(in crate::durable) fn deliver<A: Durable>(
         }
     }
     Ok(Response::Applied { through })
+}
+
+/// Returns the number of the line's last applied message.
+pub(in crate::durable) fn admit_line(
+    instance: &Instance,
+    line: LineId,
+    stamp: u64,
+) -> Result<u64, Response> {
+    instance.state.lock().book().ledger.admit(line, stamp)
 }
 
 pub(in crate::durable) fn call<A: Durable>(actor: &mut A, cx: &mut Cx<A>, call: &Call) -> Response {

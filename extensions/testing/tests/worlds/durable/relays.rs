@@ -1,5 +1,7 @@
 //! Sends between actors that have different stores.
 
+use starlings::tables::durable::DurableError;
+
 use super::*;
 
 /// Starts a node with tables of its own, which hosts the kind with its name. Its first actor chooses the format.
@@ -115,6 +117,60 @@ fn a_message_that_fails_in_another_store_is_listed_and_retried() {
         outside(&b).has_bug.store(false, SeqCst);
         sleep(secs(6)).await;
         assert_eq!(at(&a, "b").notes().await?, [12, 13, 14]);
+        Ok(())
+    });
+}
+
+/// Method: the discard begins at each stage of a relay's round.
+#[test]
+fn a_message_for_another_store_is_either_discarded_or_handled() {
+    for has_rows in [true, false] {
+        seeds(1).run(async |world| {
+            let a = start_host(&world, "a", true).await?;
+            let b = start_host(&world, "b", has_rows).await?;
+            world.delay(&a, &b, ms(10)..=ms(10));
+
+            let mut handled = Vec::new();
+            for number in 0..24 {
+                at(&a, "a").tell(at(&a, "b"), number, 1).await?;
+                let [message] = &*a.tables().waiting_messages(1, |_| true).await? else { panic!() };
+                sleep(ms(15 * number)).await;
+                if !message.discard().await? {
+                    handled.push(number);
+                }
+
+                sleep(secs(1)).await;
+                assert_eq!(at(&a, "b").notes().await?, handled);
+            }
+            assert!((1..24).contains(&handled.len()), "{handled:?}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_poison_message_for_another_store_needs_force_only_while_its_receiver_is_down() {
+    seeds(1).allow_actor_panics().run(async |world| {
+        let (a, b) = (start_host(&world, "a", true).await?, start_host(&world, "b", true).await?);
+        outside(&b).has_bug.store(true, SeqCst);
+        for _ in 0..2 {
+            at(&a, "a").tell(at(&a, "b"), 13, 2).await?;
+        }
+        sleep(secs(2)).await;
+        assert!(a.undelivered::<Account>("a", 1).await?[0].discard().await?);
+        sleep(secs(2)).await;
+
+        world.crash(&b);
+        sleep(secs(20)).await;
+        let [message] = &*a.undelivered::<Account>("a", 1).await? else { panic!() };
+        let error = message.discard().await.unwrap_err();
+        assert!(error.to_string().contains("another store"), "{error}");
+        assert!(matches!(error, DurableError::DiscardUnconfirmed(_)));
+        assert!(message.force_discard().await?);
+
+        let b = world.restart(&b).await?;
+        sleep(secs(25)).await;
+        assert_eq!(at(&b, "b").notes().await?, [14, 14]);
         Ok(())
     });
 }

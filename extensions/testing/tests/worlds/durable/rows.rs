@@ -141,6 +141,7 @@ fn a_message_for_a_receiver_that_cannot_start_is_listed_with_the_cause() {
             "{}",
             message.error
         );
+        assert!(message.discard().await?);
         Ok(())
     });
 }

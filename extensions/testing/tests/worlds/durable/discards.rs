@@ -1,0 +1,61 @@
+//! A discard that races the receiver costs no other message.
+
+use super::*;
+
+/// Discards a message at each stage of its retry, while the receiver also handles casts.
+async fn race(world: &World, host: &Node, operator: &Node, to: Ref<Account>) -> Fallible {
+    let (pid, mut balance) = (to.pid().await?, to.balance().await?);
+    let mut handled = Vec::new();
+    for delay in 0..16 {
+        outside(host).has_bug.store(true, SeqCst);
+        account(host, "sender").tell(to.clone(), 13, 2).await?;
+        sleep(secs(1)).await;
+        let [message] = &*host.undelivered::<Account>("accounts", 1).await? else { panic!() };
+        let listed = operator.tables().waiting_messages(1, |_| true).await?.remove(0);
+
+        outside(host).has_bug.store(false, SeqCst);
+        let (message, payee) = (message.clone(), to.clone());
+        let retry = world.spawn(async move {
+            sleep(ms(8)).await;
+            message.retry().await
+        });
+        let casts = world.spawn(async move {
+            for _ in 0..40 {
+                payee.tip().unwrap();
+                sleep(ms(1)).await;
+            }
+        });
+        sleep(ms(2 * delay)).await;
+        if !listed.discard().await? {
+            handled.push(13);
+        }
+        handled.push(14);
+        balance += 40;
+
+        retry.await??;
+        casts.await?;
+        sleep(secs(1)).await;
+        assert_eq!(to.balance().await?, balance);
+        assert_eq!(to.notes().await?, handled);
+        assert_eq!(to.pid().await?, pid);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_discard_that_races_the_handler_loses_no_cast() {
+    on_each(&[Store::File, Store::Database], bank, async |world, node| {
+        world.slow_disk(&node, ms(3)..=ms(5));
+        race(world, &node, &node, account(&node, "k")).await?;
+        race(world, &node, &node, treasury(&node)).await
+    });
+}
+
+#[test]
+fn a_node_without_the_actor_type_lets_the_receiver_decide_too() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
+        race(world, &node, &operator, account(&node, "k")).await?;
+        race(world, &node, &operator, treasury(&node)).await
+    });
+}
