@@ -19,7 +19,6 @@ pub(crate) mod work_tracking;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
@@ -45,8 +44,6 @@ pub(crate) enum DrainMarker {
     Drain(Weak<dyn AnyCell>),
     /// A drain [follows](following) the casts that another node has sent.
     Followed { _token: Arc<WorkToken> },
-    /// The node's shutdown has shut the mailbox, and stops the actor next.
-    Last { _waiter: Arc<oneshot::Sender<()>> },
 }
 
 impl Drop for DrainMarker {

@@ -69,6 +69,10 @@ impl Node {
         let core = cell.core();
         let Some(Linger { reason, children }) = core.begin_lingering() else { return };
         cell.close_mailbox();
+        if reason == ExitReason::Shutdown && self.is_draining() {
+            Box::pin(self.let_helpers_finish(core, children.local.iter().copied().collect())).await;
+        }
+
         let exiting = self.signal_children(core.pid(), children.local, &reason);
         // A child that can still run may be waiting for the answer to a call.
         if !children.nodes.is_empty()
@@ -89,6 +93,19 @@ impl Node {
         self.wait_for_all(exiting).await;
         for answer in remote {
             answer.await;
+        }
+    }
+
+    /// Waits until the helpers among an actor's children have handled what its `terminate` has sent them.
+    async fn let_helpers_finish(&self, parent: &Core, children: Vec<u64>) {
+        for serial in children {
+            if let Some(child) = self.cell(serial)
+                && self.is_helper(&child)
+                && let Some(finished) = self.finish_late_casts(&child)
+            {
+                self.release_callers(parent);
+                finished.await;
+            }
         }
     }
 

@@ -153,12 +153,15 @@ impl Node {
         self.announce_stopping();
         if !drain_time.is_zero() {
             self.finish_work().await;
-            self.end_following();
         }
 
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
         let actors = self.stop_all(|cell| self.is_root(cell) && !is_system(cell));
         self.run_phase(Phase::Actors, actors).await;
+        if self.is_draining() {
+            // Until here, the work that a `terminate` sends to other nodes may cast back to the actors that stop later.
+            self.end_following();
+        }
 
         let deliver = async {
             self.announce_stopping();
@@ -246,19 +249,10 @@ impl Node {
         let (supervisors, mut others): (Vec<_>, Vec<_>) =
             chosen.partition(|cell| is_supervisor(cell.core()));
         let supervisors_exited = all_exited(&supervisors);
-        for cell in &supervisors {
-            cell.stop(ExitReason::Shutdown);
-        }
-
-        let mailboxes: Vec<_> = others.iter().filter_map(|cell| self.empty_mailbox(cell)).collect();
-        for emptied in mailboxes {
-            emptied.await;
-        }
-
         for cell in &others {
             cell.core().limit_stop(time_to_stop(cell.core()));
         }
-        for cell in &others {
+        for cell in supervisors.iter().chain(&others) {
             cell.stop(ExitReason::Shutdown);
         }
 

@@ -94,8 +94,8 @@ impl SessionIngress {
                 self.on_routed_cast(to, cast, back);
             }
             Header::Returned { back, method } => self.on_returned(back, method, payload),
+            // The peer wants to know that no more of its casts will be returned.
             Header::Flush { call } => self.on_flush(call),
-            Header::Farewell { call } => self.on_farewell(call),
 
             // Replies, and calls in progress.
             Header::Reply { call } => wakes.add(self.on_answer(call, Ok(payload))),
@@ -125,7 +125,6 @@ impl SessionIngress {
             // Supervision across nodes.
             Header::AwaitStart { call, to } => self.on_await_start(to, call),
             Header::AwaitExit { call, to } => self.on_await_exit(to, call),
-            Header::AwaitCasts { call, time_left } => self.on_await_casts(call, time_left),
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.on_await_children(from, is_stopping, call);
             }
@@ -143,9 +142,15 @@ impl SessionIngress {
             }
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
 
-            // The peer's shutdown.
+            // The peer announces how far its shutdown has come.
             Header::Leaving => self.on_leaving(),
             Header::Stopping { has_actors } => self.on_stopping(has_actors),
+
+            // A peer that shuts down first waits until this node has handled its casts. It then asks this node to stop casting
+            // to its actors, and finally says that it will close the session.
+            Header::AwaitCasts { call, time_left } => self.on_await_casts(call, time_left),
+            Header::HoldCasts { call } => self.on_hold_casts(call),
+            Header::Farewell { call } => self.on_farewell(call),
 
             // Signals between actors.
             Header::Link { .. }

@@ -17,7 +17,7 @@ pub(crate) struct SendOptions {
     /// the session that carried it.
     pub(super) outlives_session: bool,
     /// Whether this is a cast of the program. Its sender is not told if it is lost on the way, so the loss is counted.
-    pub(super) is_cast: bool,
+    pub(crate) is_cast: bool,
 }
 
 /// Decides what a busy connection does with an envelope.

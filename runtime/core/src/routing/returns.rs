@@ -52,8 +52,19 @@ pub(crate) struct Flushes {
     /// The flush that covers the latest cast.
     needed: AtomicU64,
     one_at_a_time: tokio::sync::Mutex<()>,
-    /// Whether the peer is about to close the session. Senders hold the lock while they send.
-    has_said_farewell: RwLock<bool>,
+    /// Senders hold this lock while they send.
+    accepts: RwLock<Accepts>,
+}
+
+/// Which casts a peer accepts from routers. Its shutdown goes through these stages in order.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Accepts {
+    #[default]
+    All,
+    /// The peer has sent `HoldCasts`. Only its services, and the work for which its shutdown waits, still get casts.
+    AwaitedWork,
+    /// The peer has sent `Farewell`, and is about to close the session.
+    Nothing,
 }
 
 /// Identifies the flush that will confirm a cast.
@@ -76,6 +87,19 @@ impl Receipt {
 
     pub(super) fn is_confirmed(&self) -> bool {
         self.peer.flushes.completed.load(Ordering::SeqCst) >= self.flush
+    }
+
+    /// Answers a request of the peer once this receipt is confirmed.
+    fn acknowledge_when_confirmed(self, node: &Node, call: CallRef) {
+        if self.is_confirmed() {
+            return self.peer.acknowledge(call);
+        }
+
+        let own = node.clone();
+        node.run(async move {
+            self.confirm(&own).await;
+            self.peer.acknowledge(call);
+        });
     }
 
     /// Waits until the cast has been accepted or returned, or its session is lost.
@@ -133,10 +157,16 @@ impl Peer {
         payload: PutPayload<'_>,
     ) -> Result<Receipt, CastError> {
         let receiver = ReceiverKey::of_actor(to);
-        let has_said_farewell = self.flushes.has_said_farewell.read_recursive();
-        if *has_said_farewell {
+        let accepts = self.flushes.accepts.read_recursive();
+        let is_accepted = match *accepts {
+            Accepts::All => true,
+            Accepts::AwaitedWork => !options.is_cast || self.is_waiting_for_sender(),
+            Accepts::Nothing => false,
+        };
+        if !is_accepted {
             return Err(CastError::NoProc);
         }
+
         let header = |method| Header::RoutedCast { to, method, back };
         self.send_method(options, receiver, method, header, payload)?;
         let flush = self.flushes.begun.load(Ordering::SeqCst) + 1;
@@ -189,13 +219,31 @@ impl Peer {
     }
 
     pub(super) fn has_said_farewell(&self) -> bool {
-        *self.flushes.has_said_farewell.read_recursive()
+        *self.flushes.accepts.read_recursive() == Accepts::Nothing
+    }
+
+    /// Whether the routers keep their casts for the successors of this peer's actors.
+    pub(super) fn are_casts_held(&self) -> bool {
+        *self.flushes.accepts.read_recursive() != Accepts::All
+    }
+
+    /// Called when the peer is about to stop its actors. Holds further casts, and answers once the earlier ones have arrived.
+    pub(crate) fn on_hold_casts(self: &Arc<Self>, node: &Node, call: CallRef) {
+        let mut accepts = self.flushes.accepts.write();
+        if *accepts == Accepts::All {
+            *accepts = Accepts::AwaitedWork;
+        }
+        drop(accepts);
+
+        Receipt::for_all(Arc::clone(self)).acknowledge_when_confirmed(node, call);
     }
 
     /// Called when the peer is about to close the session. Stops sending casts to the peer, and answers once every cast
     /// and request in flight has arrived.
     pub(crate) fn on_farewell(self: &Arc<Self>, node: &Node, call: CallRef) {
-        if std::mem::replace(&mut *self.flushes.has_said_farewell.write(), true) {
+        if std::mem::replace(&mut *self.flushes.accepts.write(), Accepts::Nothing)
+            == Accepts::Nothing
+        {
             return self.acknowledge(call);
         }
 
@@ -205,14 +253,7 @@ impl Peer {
         let peer = Arc::clone(self);
         let receipt =
             if self.awaited() > 0 { Receipt::for_next_flush(peer) } else { Receipt::for_all(peer) };
-        let own = node.clone();
-        if receipt.is_confirmed() {
-            return self.acknowledge(call);
-        }
-        node.run(async move {
-            receipt.confirm(&own).await;
-            receipt.peer.acknowledge(call);
-        });
+        receipt.acknowledge_when_confirmed(node, call);
     }
 }
 

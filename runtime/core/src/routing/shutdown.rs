@@ -15,7 +15,7 @@ use crate::pid::AnyPid;
 use crate::proto::retry::RECHECK_INTERVAL;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
-use crate::remote::wire::Header;
+use crate::remote::wire::{CallRef, Header};
 
 /// How long a shutdown waits for a peer's answer, or for the next queued cast to be delivered.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -170,9 +170,13 @@ impl Node {
 
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.
     pub(crate) async fn say_farewell_to_routers(&self) {
-        let ask =
-            |peer: Arc<Peer>| peer.ask(self, LaneKey::RETURNS, |call| Header::Farewell { call });
-        let answers: Vec<_> = self.routing_peers().into_iter().map(ask).collect();
+        self.ask_all(self.routing_peers(), |call| Header::Farewell { call }).await;
+    }
+
+    /// Sends a request to these peers, and waits until they have answered or have stalled.
+    pub(crate) async fn ask_all(&self, peers: Vec<Arc<Peer>>, header: fn(CallRef) -> Header) {
+        let answers: Vec<_> =
+            peers.iter().map(|peer| peer.ask(self, LaneKey::RETURNS, header)).collect();
         let all = async {
             for answer in answers {
                 let _ = answer.await;

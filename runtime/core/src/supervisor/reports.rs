@@ -32,7 +32,7 @@ pub(super) enum Report {
     /// `Started`, `Ignored` or `StartFailed`.
     Start(ChildKey, Input),
     /// A child that must stop has handled its last messages.
-    Emptied { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
+    ReadyToStop { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
     /// A child that is being stopped has exited.
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
@@ -47,8 +47,8 @@ impl Supervisor {
         for report in self.reports.take() {
             match report {
                 Report::Start(key, outcome) => self.on_start_report(key, outcome, cx),
-                Report::Emptied { key, pid, shutdown } => {
-                    self.stop_child_now(key, pid, shutdown, cx)
+                Report::ReadyToStop { key, pid, shutdown } => {
+                    self.stop_child_now(key, pid, shutdown, cx);
                 }
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),

@@ -95,7 +95,7 @@ impl Node {
             || self.has_standby(&**cell)
     }
 
-    pub(super) fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
         cell.core().supervision.is_exempt_from_drain.load(Ordering::Relaxed)
             || self.is_service(cell)
     }
@@ -203,7 +203,7 @@ impl Node {
         let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
 
-        let last_work = self.returning_late_casts(self.finish_accepted_work());
+        let last_work = self.finish_and_hold_casts(self.finish_accepted_work());
         let is_work_done = self.drain_phase(Phase::Refuse, last_work).await;
         if is_work_done && !are_tasks_done {
             // The last jobs may have sent messages after the actors were quiet.
@@ -324,7 +324,7 @@ impl Node {
         }
     }
 
-    async fn until_program_is_quiet(&self) {
+    pub(super) async fn until_program_is_quiet(&self) {
         self.0.requests.until_finished().await;
         let list = || Some(self.program_actors());
         self.until_quiet(Scope::Node, &list, None).await;

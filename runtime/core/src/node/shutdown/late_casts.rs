@@ -1,65 +1,96 @@
-//! The casts that other nodes keep sending to a node that drains.
+//! The casts that reach a draining node after its accepted work is done.
 //!
-//! They are accepted for as long as possible, because the work in progress may need them. Each actor shuts its mailbox when it
-//! is next to stop, and first handles what that holds. A later cast through a `Ref` is [returned](crate::routing::returns), and
-//! waits on its sender's node for a successor. A later cast to the pid is counted as lost, as for any actor that has exited.
+//! - Casts through a `Ref` can wait for a successor. So the node asks its peers to *hold* them in their routers, and finishes
+//!   those that are in flight. It asks as late as possible, because its work may need such a cast.
+//! - A `terminate` may cast to an actor that stops later. That actor handles its queued messages before it stops.
+//! - Other casts to a pid have nowhere else to go. They are counted as lost if their actor stops before it has handled them.
 
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use tokio::sync::oneshot;
-
 use crate::actor::cell::AnyCell;
-use crate::actor::events::Info;
 use crate::diagnostics::activity::Activity;
-use crate::drain::DrainMarker;
+use crate::drain::following::WorkToken;
+use crate::drain::quiescence::Scope;
 use crate::node::Node;
 use crate::proto::stop::Schedule;
+use crate::remote::peer::Peer;
+use crate::remote::sender::current_actor;
+use crate::remote::wire::Header;
 use crate::routing::first::first;
 
 impl Node {
-    /// Shuts the mailbox of an actor that is about to stop, if this node has drained. If messages are queued, the result waits
-    /// until they are handled or the drain time is over.
-    pub(crate) fn empty_mailbox(
-        &self,
-        cell: &Arc<dyn AnyCell>,
-    ) -> Option<impl Future<Output = ()> + use<>> {
-        let has_drained = self.is_draining() && self.is_closing();
-        if !has_drained || cell.activity().is_none_or(Activity::is_built_in) {
-            return None;
-        }
-
-        cell.core().note_closing();
-        Arc::clone(cell).into_record()?.mailbox().shut();
-        if cell.fill().len == 0 {
-            return None;
-        }
-
-        let (marker, reached) = oneshot::channel();
-        cell.push_info(Info::new(DrainMarker::Last { _waiter: Arc::new(marker) }));
-
-        let node = self.clone();
-        Some(async move {
-            let is_late = || node.instant_of(Schedule::end_of_work);
-            first(async { _ = reached.await }, node.state_waiters().until_due(is_late)).await;
-        })
-    }
-
-    /// Awaits the last work of a drain. Steady casts into a pipeline would keep that from ending, so from the end of admission,
-    /// those that come through a `Ref` are returned.
-    pub(super) async fn returning_late_casts(&self, work: impl Future<Output = ()>) {
-        let begin_returning = async {
+    /// Awaits the accepted work of a drain, makes the peers hold their casts, and finishes those that have arrived meanwhile.
+    pub(super) async fn finish_and_hold_casts(&self, accepted_work: impl Future<Output = ()>) {
+        // Steady casts into a pipeline would keep the work from ever ending.
+        let hold_in_time = async {
             self.state_waiters().until_due(|| self.instant_of(Schedule::end_of_admission)).await;
-            self.0.progress.returns_casts.store(true, Ordering::Release);
+            self.hold_remote_casts().await;
             pending::<()>().await;
         };
-        first(work, begin_returning).await;
+        let finish = async {
+            accepted_work.await;
+            if self.0.has_routed_actors.load(Ordering::Relaxed) && self.has_had_peers() {
+                self.hold_remote_casts().await;
+                self.until_program_is_quiet().await;
+            }
+        };
+        first(finish, hold_in_time).await;
     }
 
-    /// Whether an actor accepts the casts that other nodes send through a `Ref`.
-    #[inline]
-    pub(crate) fn accepts_routed_casts(&self, cell: &Arc<dyn AnyCell>) -> bool {
-        !self.0.progress.returns_casts.load(Ordering::Acquire) || self.is_exempt_from_drain(cell)
+    /// Returns when the casts in flight have arrived. Peers of release 0.1.4 keep sending.
+    async fn hold_remote_casts(&self) {
+        let mut peers = self.routing_peers();
+        peers.retain(|peer| peer.knows_extended_headers());
+        self.ask_all(peers, |call| Header::HoldCasts { call }).await;
+    }
+
+    /// Called before a parent stops its child. If the node has drained and the child has received messages since, the result waits
+    /// until their work is done, or the drain time is over.
+    pub(crate) fn finish_late_casts(
+        &self,
+        child: &Arc<dyn AnyCell>,
+    ) -> Option<impl Future<Output = ()> + use<>> {
+        let has_drained = self.is_draining() && self.is_closing();
+        if !has_drained
+            || child.activity().is_none_or(Activity::is_built_in)
+            || child.fill().len == 0
+        {
+            return None;
+        }
+
+        let node = self.clone();
+        let child = Arc::clone(child);
+        Some(async move {
+            let members = || Some(node.tree_of(child.core()));
+            let end = || node.instant_of(Schedule::end_of_work);
+            first(
+                node.until_quiet(Scope::Owner, &members, end()),
+                node.state_waiters().until_due(end),
+            )
+            .await;
+        })
+    }
+}
+
+impl Peer {
+    /// Whether a shutdown waits for the running code, so that its casts must not be held. Such code handles work that a drain
+    /// follows, or belongs to one of this peer's supervision trees.
+    #[cold]
+    pub(crate) fn is_waiting_for_sender(&self) -> bool {
+        let Some(node) = self.owner() else { return false };
+        if WorkToken::current(self).is_some() {
+            return true;
+        }
+
+        let mut actor = current_actor().and_then(|serial| node.cell(serial));
+        while let Some(parent) = actor.and_then(|cell| cell.core().parent().cloned()) {
+            if !parent.is_local() {
+                return parent.instance() == self.instance();
+            }
+            actor = node.cell(parent.serial());
+        }
+        false
     }
 }

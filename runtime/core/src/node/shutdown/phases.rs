@@ -8,7 +8,7 @@
 //! - If the whole shutdown reaches its *deadline*, the remaining actors are killed.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -78,8 +78,6 @@ pub(in crate::node) struct Progress {
     pub(in crate::node) step: Mutex<&'static str>,
     /// The phase that was running at the deadline.
     pub(in crate::node) late_phase: OnceLock<&'static str>,
-    /// Set when the drain is nearly out of time. New casts from other nodes are then sent back, where that is possible.
-    pub(super) returns_casts: AtomicBool,
     /// Decides how much of the shutdown time each phase may use.
     pub(in crate::node) schedule: Mutex<Schedule>,
     /// The instant from which the times of `schedule` count.

@@ -14,7 +14,6 @@ impl SessionIngress {
         // Remember that peers send such casts here, so that this node's shutdown sends `Farewell` and waits for those in flight.
         self.node.note_routed_actor();
         if let Some(cell) = self.node.cell(to)
-            && self.node.accepts_routed_casts(&cell)
             && let Some(verdict) =
                 cell.deliver_returnable(self.source(), ReceiverKey::of_actor(to), cast)
         {
@@ -32,6 +31,11 @@ impl SessionIngress {
     /// Sends an empty reply, which arrives after all casts that this node has sent back so far.
     pub(super) fn on_flush(&self, call: CallRef) {
         self.peer.acknowledge(call);
+    }
+
+    /// Replies once the routers have stopped casting to the peer's actors, which are about to stop.
+    pub(super) fn on_hold_casts(&self, call: CallRef) {
+        self.peer.on_hold_casts(&self.node, call);
     }
 
     /// Replies once no `RoutedCast` is in flight to the peer, which is about to close the session.

@@ -55,6 +55,7 @@ impl SessionIngress {
             | Header::AwaitChildren { .. }
             | Header::Followed { .. }
             | Header::AwaitCasts { .. }
+            | Header::HoldCasts { .. }
             | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }

@@ -99,9 +99,21 @@ impl Router {
         let token = WorkToken::current(node.own_peer())?;
 
         let router = Arc::clone(self);
-        let is_deliverable =
-            move || router.context.locator.has_candidates(&router.key) || router.is_supervised();
+        let is_deliverable = move || {
+            let has_receiver =
+                router.context.locator.has_candidates(&router.key) || router.is_supervised();
+            has_receiver && !router.is_holding_casts()
+        };
         Some(Box::new(token.hold_while_deliverable(node, is_deliverable)))
+    }
+
+    /// Whether the queue waits for the current instance's node to shut down. That node's drain must not wait for the queue.
+    fn is_holding_casts(&self) -> bool {
+        let instance = match self.pool() {
+            Some(pool) => pool.peek(self, &|_| true),
+            None => self.context.locator.locate_now(&self.key).map(|location| location.pid),
+        };
+        instance.is_some_and(|pid| pid.home().are_casts_held())
     }
 
     /// Turns casts into dead letters. The route must be unlocked, because dropping a message runs application code.

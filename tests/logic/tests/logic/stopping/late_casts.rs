@@ -1,4 +1,4 @@
-//! A draining node handles every cast that enters a mailbox, and leaves the later ones to a successor.
+//! Casts that come late in a drain are handled, or wait for a successor.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -45,6 +45,11 @@ struct Flusher(Ref<Sink>);
 impl Flusher {
     fn init(sink: Ref<Sink>) -> Self {
         Self(sink)
+    }
+
+    #[call]
+    async fn spawn_sink(&self, tally: Arc<Tally>, cx: &mut Cx<Self>) {
+        cx.spawn::<Sink>((tally, ms(100), None)).linked().name("sink").await.unwrap();
     }
 
     fn terminate(&mut self, _: &ExitReason) {
@@ -119,6 +124,20 @@ fn what_a_terminate_sends_to_an_earlier_sibling_is_handled_within_the_drain_time
             .child(spec::<Sink>((Arc::clone(&tally), ms(700), None)).name("sink"))
             .child(spec::<Flusher>(node.get::<Sink>("sink")));
         tree.start(&node).await.unwrap();
+
+        node.shutdown().await;
+        assert_eq!(tally.hops.load(SeqCst), 10);
+        assert_eq!(tally.terminated.load(SeqCst), 1);
+    });
+}
+
+#[test]
+fn what_a_terminate_sends_to_a_linked_helper_is_handled() {
+    simulate(async |world| {
+        let node = draining(&world).await;
+        let tally = Arc::<Tally>::default();
+        let parent = node.spawn::<Flusher>(node.get::<Sink>("sink")).await.unwrap();
+        parent.spawn_sink(Arc::clone(&tally)).await.unwrap();
 
         node.shutdown().await;
         assert_eq!(tally.hops.load(SeqCst), 10);
