@@ -27,7 +27,6 @@ use starlings_runtime::service::Platform;
 use starlings_runtime::{AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance};
 use tokio::time::Instant;
 
-use crate::proto::batch::{Batch, NOT_KNOWN, Need};
 use crate::proto::{Input, Machine, Output};
 use crate::server::{self, Address};
 use crate::services::Services;
@@ -226,9 +225,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.node.state_waiters().until(|| self.read(&holds)).await;
     }
 
-    /// Waits until the other nodes that run this service have sent their data, or have been silent for a few seconds.
+    /// Waits until this node has received the initial data of its peers, for all services. A silent peer is waited for only for
+    /// a few seconds.
     pub async fn met(&self) {
         let services = Services::of(&self.node);
+        // The nodes first tell each other which services they run, and then exchange the data of those services.
         services.known().await;
         services.met().await;
     }
@@ -332,7 +333,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
                 Output::Refuse { from, number: message_type, is_required, why } => {
                     self.log_unprocessed(&from.node, message_type, why);
                     if is_required {
-                        let bytes = Batch::of(NOT_KNOWN, Need::Optional, &message_type);
+                        let bytes = unprocessed::not_understood(message_type);
                         batches.push(OutgoingBatch { to: vec![from], bytes });
                     }
                 }
@@ -357,9 +358,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Tells the machine that a batch has not reached a peer, so that it can schedule another attempt.
     fn on_send_failed(&self, peer: &NodeInstance) {
+        let send_failed = Input::Refused(peer);
         let mut outbox = Vec::new();
         let mut machine = self.machine.lock();
-        machine.handle(self.now(), Input::Refused(peer), &mut outbox);
+        machine.handle(self.now(), send_failed, &mut outbox);
 
         // Nothing is sent in response to a failure. That could fail too, and lead back here without end.
         let _unsent = self.perform(&mut machine, outbox);

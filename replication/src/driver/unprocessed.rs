@@ -1,10 +1,11 @@
 //! Logs the messages that this node or a peer could not process, usually because their releases differ.
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::{Driver, Effects, Service};
-use crate::proto::batch::{Message, NOT_KNOWN};
+use crate::proto::batch::{Batch, Message, NOT_KNOWN, Need};
 use crate::proto::{Input, Machine};
 
 const LOG_TARGET: &str = "starlings_replication::driver";
@@ -49,4 +50,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         }
         self.handle(Input::Received { from, message });
     }
+}
+
+/// Encodes the answer to a message that this node has not understood. The answer is optional, so it never causes another.
+pub(super) fn not_understood(message_type: u32) -> Bytes {
+    Batch::of(NOT_KNOWN, Need::Optional, &message_type)
 }

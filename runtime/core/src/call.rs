@@ -159,9 +159,11 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         let Self { message, target, role, .. } = self;
 
         // The handler of a durable actor may have no visible effect until its state is stored, so it may not make calls.
+        // `holds_effects` tells whether this thread is running such a handler.
         if holds_effects() {
             let tracking = Tracking::new(CalledMethod::of::<A>(&message), role);
-            return PendingCall::unsent(target.pid(), refuse_message(), deadline, tracking);
+            let error = refuse_message();
+            return PendingCall::unsent(target.pid(), error, deadline, tracking);
         }
 
         match target {

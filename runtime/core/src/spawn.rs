@@ -86,8 +86,8 @@ impl<A: Actor> Spawn<A> {
 
     /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
     ///
-    /// The child then exits with its parent. The exception is a parent that exits with `Normal`, which ends only the children
-    /// that trap exits.
+    /// The child then exits with its parent. As in Erlang, an ordinary child ignores a parent's exit with the reason `Normal`.
+    /// A child that traps exits treats every exit of its parent as a request to stop, as OTP's `gen_server` does.
     ///
     /// An exiting parent waits for the child before its own exit is reported and its names are freed. After 5 s it stops
     /// waiting, without killing the child. If the child is a supervisor, the parent waits until that has stopped its children.

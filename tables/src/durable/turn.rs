@@ -38,7 +38,7 @@ enum Accepted {
     ReceiptOnly,
 }
 
-/// Submits the turn of a handler that has returned. If this succeeds, the handler's reply may be sent.
+/// Submits the turn of a handler that has returned. If this succeeds, the handler's reply leaves once the turn is stored.
 ///
 /// - `holding` has collected the handler's effects.
 /// - `may_change` is false if the handler cannot have changed the state, which saves encoding it.
@@ -87,6 +87,7 @@ pub(super) fn abort_turn<A: Durable>(
     // What the handler has staged must not become part of the next turn.
     drop(turn.instance.take_staged());
 
+    // Only durable messages and calls are aborted, and those can be sent again.
     let can_be_retried = true;
     failure::report(&turn.instance, A::NAME, error, can_be_retried);
     turn.roll_back(actor, cx);
@@ -114,7 +115,8 @@ impl Turn {
             return Err(CallError::BadMessage(why));
         }
 
-        // A turn that has done nothing needs no write, so the writer must know whether there are effects.
+        // The writer skips a turn that has changed nothing. But if the turn has effects, the writer may have to record that the
+        // message was handled, so that they do not run twice.
         staged.has_effects = !self.effects.actions.is_empty();
 
         if staged.clears_state {

@@ -3,15 +3,13 @@
 //! Each attempt calls the program's closure on a snapshot of the tables, and then commits its writes. The commit conflicts if a
 //! row that the closure has read has changed in the meantime, and the loop then makes another attempt on a newer snapshot.
 //!
-//! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves. The first in such
-//! a queue has *priority*: a transaction outside the queue waits for it before writing the row.
+//! Transactions that keep conflicting on a row wait in a queue for that row, so that none of them starves.
 //!
 //! A snapshot is a [`Source`], whose `view` has all rows of this node's replica. A *guest* is a node without a replica. Its
 //! snapshot has only the rows fetched so far, so if the closure misses a row, the guest fetches it and calls the closure again.
 //!
-//! Each round of the loop has two halves. `call_closure` never waits: it calls the closure, begins the commit if it can, and
-//! returns an [`Action`]. `perform` then awaits that action, and returns an [`Outcome`]. The loop holds the closure's value or
-//! error meanwhile, and returns it if the outcome is `Done`.
+//! The loop alternates between two methods. `call_closure` never waits: it calls the closure, and returns the [`Action`] that
+//! must follow, such as a commit. `perform` awaits that action, and says whether the closure's result is final.
 
 mod commit;
 mod fetching;
@@ -105,16 +103,16 @@ impl Tables {
         let mut state = RetryState::begin(self, strategy).await?;
         let mut snapshot = state.take_snapshot().await?;
         loop {
-            let Round { result, action } = state.call_closure(snapshot, &mut body)?;
-            let outcome = state.perform(action).await?;
-            snapshot = match outcome {
-                Outcome::Done(Committed { version, held }) => {
+            let ClosureCall { result, action } = state.call_closure(snapshot, &mut body)?;
+            let next = state.perform(action).await?;
+            snapshot = match next {
+                Next::Done(Committed { version, held }) => {
                     return result.map(|value| Finished { value, version, held });
                 }
-                Outcome::ContinueOn(snapshot) => snapshot,
+                Next::ContinueOn(snapshot) => snapshot,
                 // Rare paths are boxed, to keep the future of every transaction small.
-                Outcome::Retry => Box::pin(state.next_attempt()).await?,
-                Outcome::RetryAfterConflict(reads) => {
+                Next::Retry => Box::pin(state.next_attempt()).await?,
+                Next::RetryAfterConflict(reads) => {
                     Box::pin(state.next_attempt_after_conflict(reads)).await?
                 }
             };
@@ -153,7 +151,7 @@ struct RetryState<'a> {
 }
 
 /// One call of the closure.
-struct Round<T> {
+struct ClosureCall<T> {
     /// What the closure has returned. It is provisional until `action` has been performed.
     result: Result<T, TableError>,
     action: Action,
@@ -165,19 +163,17 @@ enum Action {
     FinishCommit { commit: Commit, reads: SnapshotReads },
     /// There is nothing to commit, so check that the closure's result rests on current rows.
     Validate(SnapshotReads),
-    /// The closure has exceeded a size limit. That error is final, whether or not its reads are current.
-    GiveUp,
-    /// The closure has both read and written a row for which other transactions are queued, so wait behind them.
+    /// Other transactions are queued for a row that the closure has read and written. Wait behind all of them.
     JoinQueue(Contested),
-    /// The closure has written a row without reading it, so it cannot conflict there and need not queue. But the write would
-    /// make the first transaction in that row's queue conflict, so wait for that transaction alone.
+    /// Other transactions are queued for a row that the closure has only written. Such a write cannot conflict itself, so it
+    /// need not queue. It waits only for the transaction at the front, whose commit it would spoil.
     YieldTo(Priority),
     /// Fetch the rows that the closure tried to read, but that a guest's snapshot lacks so far.
     Fetch { snapshot: Source, missed: Wanted },
 }
 
 /// The next step of the loop after an [`Action`].
-enum Outcome {
+enum Next {
     /// The closure's result is final, whether it is a value or an error.
     Done(Committed),
     /// The commit was refused, because one of these reads is stale.
@@ -217,23 +213,24 @@ impl<'a> RetryState<'a> {
         &mut self,
         snapshot: Source,
         body: &mut dyn FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<Round<T>, TableError> {
+    ) -> Result<ClosureCall<T>, TableError> {
         let mut tx = Tx::new(self.tables, &snapshot);
         let result = body(&mut tx);
 
         // The result means nothing if the closure could not read all its rows.
         if !tx.missed.is_empty() {
             let missed = tx.missed;
-            return Ok(Round { result, action: Action::Fetch { snapshot, missed } });
+            return Ok(ClosureCall { result, action: Action::Fetch { snapshot, missed } });
         }
 
-        let action = match &result {
+        let action = match result {
             Ok(_) if tx.has_writes() => self.try_begin_commit(tx)?,
-            Err(TableError::TooLarge { .. }) => Action::GiveUp,
+            // Exceeding a size limit ends the transaction at once.
+            Err(error @ TableError::TooLarge { .. }) => return Err(error),
             // An error is validated like a read-only result: the closure may have aborted only because it read a stale row.
             Ok(_) | Err(_) => Action::Validate(SnapshotReads::of(tx)),
         };
-        Ok(Round { result, action })
+        Ok(ClosureCall { result, action })
     }
 
     /// Begins the commit, unless another transaction on this node must go first.
@@ -251,39 +248,37 @@ impl<'a> RetryState<'a> {
     }
 
     /// Performs the part of an attempt that may wait. A conflict after the retry deadline fails with `Contended`.
-    async fn perform(&mut self, action: Action) -> Result<Outcome, TableError> {
+    async fn perform(&mut self, action: Action) -> Result<Next, TableError> {
         match action {
             Action::FinishCommit { commit, reads } => {
                 match commit.finish(self.tables, reads.group).await? {
                     CommitOutcome::Committed(committed) => {
                         self.contention.leave_queue();
-                        Ok(Outcome::Done(committed))
+                        Ok(Next::Done(committed))
                     }
                     CommitOutcome::Conflict => {
                         self.contention.note_conflict_and_check_deadline()?;
-                        Ok(Outcome::RetryAfterConflict(reads))
+                        Ok(Next::RetryAfterConflict(reads))
                     }
                 }
             }
             Action::Validate(reads) => {
                 if !self.validate(&reads).await? {
-                    return Ok(Outcome::Retry);
+                    return Ok(Next::Retry);
                 }
 
                 self.contention.leave_queue();
-                Ok(Outcome::Done(Committed::NO_WRITES))
+                Ok(Next::Done(Committed::NO_WRITES))
             }
-            // Nothing is written, and the loop returns the closure's error.
-            Action::GiveUp => Ok(Outcome::Done(Committed::NO_WRITES)),
             Action::JoinQueue(row) => {
                 self.contention.wait_in_queue(row).await?;
-                Ok(Outcome::Retry)
+                Ok(Next::Retry)
             }
             Action::YieldTo(priority) => {
                 // A transaction yields only once, so that it cannot starve either.
                 self.contention.has_yielded = true;
                 Box::pin(priority.wait_until_over()).await;
-                Ok(Outcome::Retry)
+                Ok(Next::Retry)
             }
             Action::Fetch { snapshot, missed } => Box::pin(self.fetch(snapshot, missed)).await,
         }
@@ -303,13 +298,13 @@ impl<'a> RetryState<'a> {
     }
 
     /// Adds the missed rows to a guest's snapshot.
-    async fn fetch(&mut self, snapshot: Source, missed: Wanted) -> Result<Outcome, TableError> {
+    async fn fetch(&mut self, snapshot: Source, missed: Wanted) -> Result<Next, TableError> {
         let Some(snapshot) = self.guest_reads.fetch(self.tables, snapshot, missed).await? else {
             // The snapshot has expired or grown too large. That counts as a conflict, so that the retry deadline applies.
             self.contention.note_conflict_and_check_deadline()?;
-            return Ok(Outcome::Retry);
+            return Ok(Next::Retry);
         };
-        Ok(Outcome::ContinueOn(snapshot))
+        Ok(Next::ContinueOn(snapshot))
     }
 
     /// Begins another attempt, and returns its snapshot.

@@ -66,22 +66,24 @@ pub(crate) enum Stage {
 }
 
 /// The state under an actor's lock.
+///
+/// Every actor has one, so rarely used parts are allocated on demand. Read `Outlined` as `Option`; it compiles to less code.
 struct Lifecycle {
     /// The actor's [`Stage`] and its exit reason.
     exit_state: ExitState,
     /// Aborts the actor's task or thread.
     kill_switch: Option<KillSwitch>,
 
-    /// Allocated with the first bond, because most actors have none. `Outlined` is an `Option` that compiles to less code.
+    /// The actor's links and monitors.
     bonds: Outlined<Box<Bonds>>,
     /// Signals about links that wait to be sent.
     outgoing: Outlined<Box<Outgoing>>,
     /// Whether the actor may have a name or a subscription, which its exit must remove from the node.
     is_registered: bool,
 
-    /// Whether `init` had to wait behind other actors, for example to load its saved state. If so, it gets more time.
+    /// Whether the node has delayed `init`, because too many actors start at once. If so, the spawn's timeout restarts.
     start_wait: StartWait,
-    /// The outcome of draining the actor together with its children, once that has ended.
+    /// Set when a stopping parent has given this actor time to finish its work. It says whether that time was enough.
     drained: Option<Drained>,
     /// What few actors need, such as callbacks for the exit. It reads as the default value, and is allocated by the first write.
     extras: LazyBox<Extras>,

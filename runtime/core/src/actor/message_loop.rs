@@ -49,6 +49,7 @@ pub(super) fn serve<'a, A: Actor>(
                 actor.handle(message, state.cx()).await?;
             } else {
                 match state.begin_next(front, actor) {
+                    // A message that needed further checks, for example because it had been postponed.
                     Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await?,
                     Next::Item(Item::Traced(message)) => {
                         let cell = state.cell();
@@ -82,13 +83,17 @@ pub(super) fn serve<'a, A: Actor>(
 
             match state.finish_item(&mut fairness) {
                 AfterMessage::Continue => {}
+                // This yields only if the task has used up the budget that tokio gives it.
                 AfterMessage::SpendBudget => tokio::task::coop::consume_budget().await,
+                // This always yields, because the actor's time slice is over.
                 AfterMessage::StepAside => fairness.step_aside().await,
             }
         };
 
-        // This is the normal exit: the actor was asked to stop, or has finished draining.
+        // This is the normal exit: the actor was asked to stop, or has finished draining. If its whole node is stopping,
+        // the unhandled calls fail now, so that their callers can retry on another node.
         state.reject_calls_if_node_drains();
+
         if !state.cx().common.has_continuations() {
             // Dropping `state` passes any unhandled messages to the actor's next instance, or discards them if it has none.
             return Err(reason);

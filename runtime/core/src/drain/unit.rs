@@ -136,7 +136,7 @@ impl Node {
         Scope::Children.workers_among(&self.descendants(supervisor))
     }
 
-    fn tree_of(&self, supervisor: &Core) -> Members {
+    pub(crate) fn tree_of(&self, supervisor: &Core) -> Members {
         self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())))
     }
 

@@ -107,6 +107,7 @@ impl<M: Send + 'static> Mailbox<M> {
     ) -> Poll<Result<(), SmallReason>> {
         let mut locked = self.lock();
         if locked.state.needs_slow_take() {
+            // The actor has been asked to stop, or senders may be waiting for room.
             return self.take_slow_path(locked, batch, task);
         }
 

@@ -30,8 +30,8 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
-        // `Via::cast` sends to a name or a key by passing its closure a temporary pid. That pid casts through a router, which
-        // finds the actor that currently has the name or the key.
+        // Ordinary pids have no redirect. `Via::cast`, which sends to a name or a key, sets one on a temporary pid, so that the
+        // cast follows the actor if it restarts or moves. `Via::cast` cannot wait, so `cast_wait` needs no such check.
         if let Some(router) = self.redirect() {
             return router.cast(&mut Typed::<A>::new(message));
         }

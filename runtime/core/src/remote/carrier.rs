@@ -151,7 +151,7 @@ pub struct LaneKey(pub u64);
 /// How an envelope is treated when its lane is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
-    /// For casts, calls and the batches of streams. Above the soft limit, the envelope is refused with [`OutletError::Overloaded`].
+    /// For casts. Above the soft limit, the envelope is refused with [`OutletError::Overloaded`].
     Refusable,
     /// For signals and replies, to which only the hard limit applies. Beyond that limit, a reply is refused, and
     /// any other envelope closes the session.

@@ -88,16 +88,18 @@ impl SessionIngress {
                 self.on_call(to, body, call, time_left_ms);
             }
 
-            // Casts that go back to their sender if they cannot be delivered.
-            Header::RoutedCast { to, method, back } => {
+            // A cast to a name or a key is returned if its actor has exited, so that the sender can try the next instance.
+            Header::RoutedCast { to, method, back: return_address } => {
                 let cast = self.message(method, fingerprint, payload)?;
-                self.on_routed_cast(to, cast, back);
+                self.on_routed_cast(to, cast, return_address);
             }
-            Header::Returned { back, method } => self.on_returned(back, method, payload),
+            Header::Returned { back: return_address, method } => {
+                self.on_returned(return_address, method, payload);
+            }
             // The peer wants to know that no more of its casts will be returned.
             Header::Flush { call } => self.on_flush(call),
 
-            // Replies, and calls in progress.
+            // Answers to this node's calls.
             Header::Reply { call } => wakes.add(self.on_answer(call, Ok(payload))),
             Header::ReplyError { call, error } => {
                 wakes.add(self.on_answer(call, Err(error.into())));
@@ -105,10 +107,12 @@ impl SessionIngress {
             Header::HandlerError { call, error } => {
                 wakes.add(self.on_answer(call, Err(Failed::by_handler(error))));
             }
+
+            // A caller on the peer has given up, or wants the next items of a streamed reply.
             Header::Cancel { call } => self.on_cancel(call),
             Header::Pull { stream, call } => self.on_pull(stream, call),
 
-            // Flow control.
+            // A mailbox on the peer is full, or has room again.
             Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
 
@@ -122,18 +126,24 @@ impl SessionIngress {
                 wakes.add(self.on_spawn_outcome(call, Err(error)));
             }
 
-            // Supervision across nodes.
+            // The peer waits until an actor of this node has started or exited.
             Header::AwaitStart { call, to } => self.on_await_start(to, call),
             Header::AwaitExit { call, to } => self.on_await_exit(to, call),
+
+            // A parent on the peer waits until its children on this node have finished their work, or have exited with it.
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.on_await_children(from, is_stopping, call);
             }
-            Header::SkipChildren { to } => self.on_skip_children(to),
-            Header::IsGroupSupervised { call, group } => self.on_is_group_supervised(&group, call),
-            Header::ChildRemoved { name } => self.on_child_removed(&name),
-            Header::ChildName { name, change } => self.on_child_name(name, change),
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
+            // A parent on this node is running out of time to stop, and must not wait for its children any longer.
+            Header::SkipChildren { to } => self.on_skip_children(to),
+            // A child on the peer was asked to stop, so its supervisor on this node must not restart it.
             Header::Drained { from, to } => self.on_drained(from, to),
+
+            // Whether a supervisor will start an actor for a name or a group. If so, messages to that address wait for it.
+            Header::ChildName { name, change } => self.on_child_name(name, change),
+            Header::ChildRemoved { name } => self.on_child_removed(&name),
+            Header::IsGroupSupervised { call, group } => self.on_is_group_supervised(&group, call),
 
             // Name lookups and remote functions.
             Header::WhereIs { call, name } => self.on_where_is(call, &name),
@@ -164,13 +174,13 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // These wrap another envelope. `remote/batch.rs` unwraps it first, so they never get here.
+            // These add context, such as a trace, to the header that follows. The caller has already removed them.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
             | Header::Followed { .. } => {}
 
-            // This tag announces a fingerprint. It is removed together with that, so it gets here only in a malformed envelope.
+            // This tag precedes a fingerprint, and the caller removes both. So here the fingerprint is missing.
             Header::Checked => {
                 let why = "received a message whose header announces a schema fingerprint that is missing";
                 return Err(ProtocolViolation(why.to_owned()));

@@ -1,9 +1,8 @@
 //! The router of one address, and its decision to send a cast at once or to queue it.
 //!
 //! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
-//! router asks a *locator* where the current instance is, and remembers the answer as its *binding*. It then sends casts straight
-//! to that instance. While there is none, it queues them, and a background task, the [driver](super::driver), finds the next
-//! instance and sends them in order.
+//! router *binds* to the current instance, which means that it remembers it and sends casts straight to it. While there is no
+//! instance, it queues the casts. A background task, the [driver](super::driver), then finds the next one and sends them in order.
 //!
 //! If a sender sends A and then B, B must not overtake A. There are three ways in which A can be delayed, and a rule for each:
 //! 1. A is in the queue. So while the driver is at work, B joins the queue too, even if an instance is known.
@@ -18,55 +17,41 @@ mod cast_wait;
 mod instance;
 mod lookup;
 mod queue;
+mod rebinding;
 mod send;
 
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use self::call_state::CallState;
 pub(super) use self::cast_state::CastState;
 pub(super) use self::instance::{Binding, Instance};
 pub(super) use self::queue::Queued;
+pub(super) use self::rebinding::ActiveRoute;
 use super::address::Context;
-use super::caller::Caller;
 use super::fixed::Fixed;
 use super::pool::Pool;
-use super::returns::Receipt;
 use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
 use crate::message::erased::AnyMessage;
-use crate::pid::AnyPid;
-use crate::proto::routing::Route;
 use crate::remote::carrier::LaneKey;
 
 /// Sends the messages of all local senders to one address.
 pub(crate) struct Router {
-    /// What the routers of one namespace share: the node, the actor type, and the locator, which finds instances.
+    /// What the routers of one namespace share: the node, the actor type, and a way to find instances.
     pub(super) context: Arc<Context>,
     /// The address within that namespace, such as the key or the name.
     pub(super) key: Arc<str>,
     /// How many instances the address has.
     pub(super) mode: Mode,
-    /// The binding, and the queue of messages that wait for one.
+    /// The instance to which the router is bound, and the queue of messages that wait for one.
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     cast_state: OnceLock<CastState>,
-    /// What only calls need. A call waits in the same queue as casts.
+    /// The bookkeeping for calls, such as each sender's unanswered call (rule 3).
     pub(super) call_state: CallState,
 }
-
-/// The binding and the queue of a router. `Route` is generic only so that its tests can use simpler types.
-pub(super) type ActiveRoute = Route<
-    // The current instance, and where it was found.
-    Arc<Binding>,
-    // Tells whether the last cast to another node has reached its mailbox.
-    Receipt,
-    // A cast in the queue.
-    Queued,
-    // A call in the queue.
-    Caller,
->;
 
 /// How many instances an address has.
 pub(super) enum Mode {
@@ -127,6 +112,7 @@ impl Router {
         // If this sender has an unanswered call, a retry of it would arrive after this cast (rule 3).
         self.forbid_retry_of_previous_call();
 
+        // If the actor has restarted or moved, this binds to its new instance as soon as rule 2 allows.
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
             // No instance is known, or the driver is still sending earlier messages (rule 1).
@@ -148,34 +134,6 @@ impl Router {
             self.unbind(binding.instance.pid());
         }
         sent
-    }
-
-    /// Locks the route, and updates it if the actor has restarted or moved. This never waits, so the route may end up unbound.
-    pub(super) fn lock_and_rebind(&self) -> MutexGuard<'_, ActiveRoute> {
-        let mut route = self.route.lock();
-        let locator = &self.context.locator;
-
-        if let Some(binding) = route.binding() {
-            if locator.is_current(&self.key, &binding.location) {
-                return route;
-            }
-            route.unbind();
-        }
-
-        // A cast to the previous instance may still come back. If so, it must reach the next instance first (rule 2).
-        let have_all_casts_arrived = route.try_settle(Receipt::is_confirmed);
-        if have_all_casts_arrived && let Some(location) = locator.locate_now(&self.key) {
-            route.bind(self.new_binding(location));
-        }
-        route
-    }
-
-    /// Forgets the current instance if it is this one.
-    fn unbind(&self, pid: &AnyPid) {
-        let mut route = self.route.lock();
-        if route.binding().is_some_and(|binding| binding.instance.pid() == pid) {
-            route.unbind();
-        }
     }
 
     /// Accepts a cast into the queue, and starts the driver unless it is running. A full queue fails with `Overloaded`.

@@ -117,7 +117,7 @@ impl Node {
         *self.0.progress.step.lock() = "runtime";
         runtime_step.await;
 
-        // There are no steps if none was registered, or if the deadline has ended the shutdown.
+        // The extension is missing if no step was registered. A node also drops all its extensions at the deadline.
         let Some(registered) = self.find_extension::<Steps>() else { return };
 
         // The steps are copied, because no lock may be held while they run.
