@@ -163,6 +163,7 @@ impl dyn AnyCell {
             &signal,
             Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason)
         );
+        let is_left_to_shutdown = node.is_closing() && self.is_left_to_shutdown(node, &signal);
 
         // The closure does not run if the actor has exited, and the signal then stays here.
         let mut unhandled = Some(signal);
@@ -179,6 +180,7 @@ impl dyn AnyCell {
         match effect {
             // To this actor's supervisor, a node that shuts down is the same as a lost one.
             Ok(Effect::Ends(_)) if ends_with_node => core.kill(ExitReason::NoConnection),
+            Ok(Effect::Ends(_)) if is_left_to_shutdown => {}
             Ok(effect) => self.act(node, effect),
             Err(_) => {
                 if let Some(signal) = unhandled {
@@ -186,6 +188,19 @@ impl dyn AnyCell {
                 }
             }
         }
+    }
+
+    /// Whether a signal only says that the node's shutdown has stopped a linked actor first. The link must not kill this actor
+    /// then, because the shutdown is going to stop it too, and lets it run `terminate`.
+    #[cold]
+    fn is_left_to_shutdown(&self, node: &Node, signal: &Signal) -> bool {
+        let Signal::Exit { from, reason: ExitReason::Shutdown, linked: true } = signal else {
+            return false;
+        };
+
+        let core = self.core();
+        let is_of_program = node.cell_of(core.pid()).is_some_and(|cell| !node.is_service(&cell));
+        is_of_program && from.is_local() && core.parent() != Some(from)
     }
 
     /// Answers a signal as if the pid had never existed, but only after the actor has released everything that it held.

@@ -4,6 +4,7 @@ mod background;
 mod broadcasts;
 mod chains;
 mod late_casts;
+mod links;
 mod remote;
 mod spawns;
 mod streams;
