@@ -245,7 +245,7 @@ impl<'de> Deserialize<'de> for AnyPid {
 #[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
     extras: PidExtras<A>,
-    /// Set only in the pid that the closure of `Via::cast` receives.
+    /// Set only in the pid that the closure of `Via::cast` receives. That closure cannot await, so only `Pid::cast` checks this.
     redirect: Option<Arc<Router>>,
 }
 

@@ -115,8 +115,8 @@ impl Turn {
             return Err(CallError::BadMessage(why));
         }
 
-        // The writer skips a turn that has changed nothing. But if the turn has effects, the writer may have to record that the
-        // message was handled, so that they do not run twice.
+        // The writer skips a turn that has nothing to store. It makes an exception for a reminder whose handler has effects:
+        // the reminder must be stored as done, or it would fire again and repeat them.
         staged.has_effects = !self.effects.actions.is_empty();
 
         if staged.clears_state {

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::Tx;
-use super::row_queue::{Contested, Priority, Ticket};
+use super::row_queue::{Contested, FirstInQueue, Ticket};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::service::Tables;
@@ -77,7 +77,7 @@ impl<'a> Contention<'a> {
         row_queues.first_busy(tx.contested())
     }
 
-    pub(super) fn priority_to_respect(&self, tx: &Tx<'_>) -> Option<Priority> {
+    pub(super) fn transaction_to_yield_to(&self, tx: &Tx<'_>) -> Option<FirstInQueue> {
         if self.ticket.is_some() || self.has_yielded {
             return None;
         }

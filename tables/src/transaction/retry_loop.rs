@@ -20,7 +20,7 @@ use self::fetching::GuestReads;
 use self::validation::SnapshotReads;
 use super::Tx;
 use super::contention::Contention;
-use super::row_queue::{Contested, Priority};
+use super::row_queue::{Contested, FirstInQueue};
 use crate::error::TableError;
 use crate::lock::{Holder, Token};
 use crate::service::Tables;
@@ -167,7 +167,7 @@ enum Action {
     JoinQueue(Contested),
     /// Other transactions are queued for a row that the closure has only written. Such a write cannot conflict itself, so it
     /// need not queue. It waits only for the transaction at the front, whose commit it would spoil.
-    YieldTo(Priority),
+    YieldTo(FirstInQueue),
     /// Fetch the rows that the closure tried to read, but that a guest's snapshot lacks so far.
     Fetch { snapshot: Source, missed: Wanted },
 }
@@ -238,8 +238,8 @@ impl<'a> RetryState<'a> {
         if let Some(row) = self.contention.queue_to_join(&tx) {
             return Ok(Action::JoinQueue(row));
         }
-        if let Some(priority) = self.contention.priority_to_respect(&tx) {
-            return Ok(Action::YieldTo(priority));
+        if let Some(first) = self.contention.transaction_to_yield_to(&tx) {
+            return Ok(Action::YieldTo(first));
         }
 
         let is_retry = self.contention.has_conflicted();
@@ -274,10 +274,10 @@ impl<'a> RetryState<'a> {
                 self.contention.wait_in_queue(row).await?;
                 Ok(Next::Retry)
             }
-            Action::YieldTo(priority) => {
+            Action::YieldTo(first) => {
                 // A transaction yields only once, so that it cannot starve either.
                 self.contention.has_yielded = true;
-                Box::pin(priority.wait_until_over()).await;
+                Box::pin(first.wait_until_over()).await;
                 Ok(Next::Retry)
             }
             Action::Fetch { snapshot, missed } => Box::pin(self.fetch(snapshot, missed)).await,

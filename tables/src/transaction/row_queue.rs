@@ -35,16 +35,16 @@ pub(crate) struct RowQueues(RwLock<OrdMap<Contested, Arc<Line>>>);
 #[derive(Debug)]
 struct Line {
     queue: FairQueue,
-    priority: Mutex<Option<Priority>>,
+    priority: Mutex<Option<FirstInQueue>>,
     /// Whether a transaction has lost a race since the line formed.
     has_conflicts: AtomicBool,
 }
 
 /// Held by the first transaction of a line with conflicts, until it leaves the line.
 #[derive(Debug, Clone)]
-pub(super) struct Priority(watch::Receiver<()>);
+pub(super) struct FirstInQueue(watch::Receiver<()>);
 
-impl Priority {
+impl FirstInQueue {
     pub(super) async fn wait_until_over(mut self) {
         let _ = timeout(PRIORITY_WAIT_MAX, self.0.changed()).await;
     }
@@ -90,12 +90,15 @@ impl RowQueues {
     }
 
     /// The priority of the first of these rows at which it is held.
-    pub(super) fn first_priority(&self, rows: impl Iterator<Item = Contested>) -> Option<Priority> {
+    pub(super) fn first_priority(
+        &self,
+        rows: impl Iterator<Item = Contested>,
+    ) -> Option<FirstInQueue> {
         let lines = self.0.read();
         if lines.is_empty() {
             return None;
         }
-        rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(Priority::is_held)
+        rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(FirstInQueue::is_held)
     }
 
     /// Takes the first place if the line is empty.
@@ -141,7 +144,7 @@ impl Ticket<'_> {
             && self.priority.is_none()
         {
             let (sender, receiver) = watch::channel(());
-            *line.priority.lock() = Some(Priority(receiver));
+            *line.priority.lock() = Some(FirstInQueue(receiver));
             self.priority = Some(sender);
         }
     }

@@ -27,6 +27,9 @@ use crate::node::Node;
 
 /// Handles messages until the actor exits, and returns the exit reason as the error.
 ///
+/// On every exit, `LoopState` is dropped and disposes of the unhandled messages. If the actor has a key or a cluster name, they
+/// go to the actor that takes its place, its *next instance*. Otherwise they are discarded.
+///
 /// This is not an `async fn`, because that would store the arguments twice in every actor's task.
 pub(super) fn serve<'a, A: Actor>(
     actor: &'a mut A,
@@ -90,12 +93,10 @@ pub(super) fn serve<'a, A: Actor>(
             }
         };
 
-        // This is the normal exit: the actor was asked to stop, or has finished draining. If its whole node is stopping,
-        // the unhandled calls fail now, so that their callers can retry on another node.
+        // The actor was asked to stop. If its whole node is stopping, its callers are told that they can retry elsewhere.
         state.reject_calls_if_node_drains();
 
         if !state.cx().common.has_continuations() {
-            // Dropping `state` passes any unhandled messages to the actor's next instance, or discards them if it has none.
             return Err(reason);
         }
 

@@ -11,6 +11,7 @@
 //!                   └───────── the mailbox's length ───────────┘
 //! ```
 //!
+//! `pushed` and `taken` are under the lock, in [`State`]. `handled` is an atomic, so that the actor can count without the lock.
 //! *Events*, such as timers and exit signals, share the queue, but these counters ignore them.
 
 mod overflow;

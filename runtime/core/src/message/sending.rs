@@ -30,8 +30,7 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
-        // Ordinary pids have no redirect. `Via::cast`, which sends to a name or a key, sets one on a temporary pid, so that the
-        // cast follows the actor if it restarts or moves. `Via::cast` cannot wait, so `cast_wait` needs no such check.
+        // The pid that `Via::cast` provides stands for a name or a key, so a router must find the actor.
         if let Some(router) = self.redirect() {
             return router.cast(&mut Typed::<A>::new(message));
         }

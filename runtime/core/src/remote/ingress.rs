@@ -135,8 +135,10 @@ impl SessionIngress {
                 self.on_await_children(from, is_stopping, call);
             }
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
-            // A parent on this node is running out of time to stop, and must not wait for its children any longer.
+
+            // The peer is stopping an actor of this node and is short of time, so that actor must not wait for its children.
             Header::SkipChildren { to } => self.on_skip_children(to),
+
             // A child on the peer was asked to stop, so its supervisor on this node must not restart it.
             Header::Drained { from, to } => self.on_drained(from, to),
 
@@ -174,13 +176,13 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // These add context, such as a trace, to the header that follows. The caller has already removed them.
+            // Unreachable: these only add context to the next header, and `Batch` has removed them.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
             | Header::Followed { .. } => {}
 
-            // This tag precedes a fingerprint, and the caller removes both. So here the fingerprint is missing.
+            // A malformed envelope: this tag is valid only in front of a fingerprint, where it is parsed as part of that.
             Header::Checked => {
                 let why = "received a message whose header announces a schema fingerprint that is missing";
                 return Err(ProtocolViolation(why.to_owned()));

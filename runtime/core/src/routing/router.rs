@@ -4,12 +4,7 @@
 //! router *binds* to the current instance, which means that it remembers it and sends casts straight to it. While there is no
 //! instance, it queues the casts. A background task, the [driver](super::driver), then finds the next one and sends them in order.
 //!
-//! If a sender sends A and then B, B must not overtake A. There are three ways in which A can be delayed, and a rule for each:
-//! 1. A is in the queue. So while the driver is at work, B joins the queue too, even if an instance is known.
-//! 2. A is a cast on its way to another node, which sends it back if the instance has exited. So the router binds to the next
-//!    instance only when the other node has confirmed that no cast will come back.
-//! 3. A is a call, which is normally retried if the instance exits before handling it. But B may have reached the next instance
-//!    by then. So once B is sent, A fails with `NoProc` instead of being retried.
+//! A sender's messages must stay in order across instances. So a cast is sent straight on only if it cannot overtake any.
 
 mod call_state;
 mod cast_state;
@@ -49,7 +44,7 @@ pub(crate) struct Router {
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     cast_state: OnceLock<CastState>,
-    /// The bookkeeping for calls, such as each sender's unanswered call (rule 3).
+    /// The bookkeeping for calls, such as each sender's unanswered call.
     pub(super) call_state: CallState,
 }
 
@@ -109,13 +104,15 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // If this sender has an unanswered call, a retry of it would arrive after this cast (rule 3).
+        // A call is normally retried if its instance exits before handling it. If this sender has an unanswered call, such a
+        // retry would arrive after this cast, so that call must fail with `NoProc` instead.
         self.forbid_retry_of_previous_call();
 
-        // If the actor has restarted or moved, this binds to its new instance as soon as rule 2 allows.
+        // If the actor has restarted or moved, this binds to its new instance, unless earlier casts are still on their way to
+        // the old one. Those will come back, and must be sent first.
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
-            // No instance is known, or the driver is still sending earlier messages (rule 1).
+            // No instance is known, or the driver is still sending earlier messages from the queue.
             return Err(Unsent::Unavailable);
         };
         if binding.is_starting() {
@@ -128,6 +125,8 @@ impl Router {
 
         // This cast is sent directly, so it has spent no time in the router's queue.
         let queued_since = None;
+
+        // The route stays locked while a remote cast is sent, so that nobody rebinds before the cast is recorded as on its way.
         let sent = self.send_and_unlock(route, &binding.instance, message, lane, queued_since);
         if matches!(sent, Err(Unsent::Unavailable)) {
             // The instance is exiting or unreachable, so the cast waits for the next one.
