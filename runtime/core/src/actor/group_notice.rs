@@ -15,6 +15,11 @@ impl Core {
         self.milestones.has(Milestone::Closing) || self.stage() >= Stage::Decided
     }
 
+    /// Whether the actor has ever joined a process group.
+    pub(crate) fn has_joined_group(&self) -> bool {
+        self.milestones.has(Milestone::JoinedGroup)
+    }
+
     /// An actor may join a group and close in either order. Whichever comes second tells the registry.
     fn note(&self, this: Milestone, other: Milestone) {
         // An exit is noted several times, and a load is cheaper than a write that changes nothing.

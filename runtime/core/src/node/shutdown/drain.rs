@@ -101,7 +101,7 @@ impl Node {
     }
 
     /// Whether an actor is a singleton under a local supervisor, and has a standby on a node that is not leaving.
-    fn has_standby(&self, cell: &dyn AnyCell) -> bool {
+    pub(super) fn has_standby(&self, cell: &dyn AnyCell) -> bool {
         let core = cell.core();
         let is_local_child = core.is_supervised() && core.parent().is_some_and(AnyPid::is_local);
         if !is_local_child {
@@ -235,8 +235,13 @@ impl Node {
     ///
     /// The wait ends early if another node sends more work, because only the later phases can stop that traffic.
     async fn finish_work_before_moves(&self) {
-        if !self.nodes().is_empty() {
-            let actors = self.program_actors();
+        let actors = self.program_actors();
+        let is_affected = |cell: &Arc<dyn AnyCell>| {
+            let is_keyed =
+                cell.core().handoff().is_some_and(|handoff| handoff.recipient().kind.is_some());
+            is_keyed || cell.core().has_joined_group()
+        };
+        if !self.nodes().is_empty() && actors.iter().any(is_affected) {
             first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;
         }
     }
@@ -415,7 +420,7 @@ impl Node {
     }
 
     /// Returns the actors that the drain waits for: all except the node's services and the actors that are marked as exempt.
-    fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
+    pub(super) fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
         self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
     }
 }

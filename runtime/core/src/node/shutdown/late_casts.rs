@@ -13,6 +13,7 @@ use crate::actor::cell::AnyCell;
 use crate::diagnostics::activity::Activity;
 use crate::drain::following::WorkToken;
 use crate::drain::quiescence::Scope;
+use crate::drain::work_tracking::Watch;
 use crate::node::Node;
 use crate::proto::stop::Schedule;
 use crate::remote::peer::Peer;
@@ -30,10 +31,18 @@ impl Node {
             pending::<()>().await;
         };
         let finish = async {
+            // The singletons that have a standby take their casts with them.
+            let mut staying = self.program_actors();
+            staying.retain(|cell| !self.has_standby(&**cell));
+            let watch = Watch::new(Scope::Node);
+            watch.add(&staying);
+
             accepted_work.await;
-            if self.0.has_routed_actors.load(Ordering::Relaxed) && self.has_had_peers() {
+            if self.0.has_routed_actors.load(Ordering::Relaxed) {
                 self.hold_remote_casts().await;
-                self.until_program_is_quiet().await;
+                if watch.has_remote_senders() {
+                    self.until_program_is_quiet().await;
+                }
             }
         };
         first(finish, hold_in_time).await;
