@@ -24,10 +24,11 @@ pub struct Implementation {
 
 /// The method of an actor or of one of its interfaces that an encoded message is for.
 pub(crate) struct Found<'a> {
-    /// The methods among which it was found.
-    pub(crate) among: RemoteMethods,
-    /// The index that the first of those has in the actor.
-    pub(crate) first: usize,
+    /// The list that has the method: the actor's own methods, or those of one interface.
+    pub(crate) method_list: RemoteMethods,
+    /// How many of the actor's methods are numbered before that list.
+    pub(crate) methods_before: usize,
+    /// The method, whose index counts from the start of that list.
     pub(crate) resolved: Resolved<'a>,
 }
 
@@ -88,10 +89,10 @@ impl ActorType {
     /// Finds the method of a message from another node. It is always inlined, because a `Found` is costly to move.
     #[inline(always)]
     pub(crate) fn resolve<'a>(&self, cast: EncodedMessage<'a>) -> Option<Found<'a>> {
-        if let Some(among) = (self.remote)()
-            && let Some(resolved) = among.resolve(cast)
+        if let Some(method_list) = (self.remote)()
+            && let Some(resolved) = method_list.resolve(cast)
         {
-            return Some(Found { among, first: 0, resolved });
+            return Some(Found { method_list, methods_before: 0, resolved });
         }
         self.resolve_in_interfaces(cast)
     }
@@ -99,8 +100,12 @@ impl ActorType {
     #[inline(never)]
     fn resolve_in_interfaces<'a>(&self, cast: EncodedMessage<'a>) -> Option<Found<'a>> {
         self.interfaces.iter().find_map(|listed| {
-            let among = (listed.proxy.remote)()?;
-            Some(Found { among, first: listed.first, resolved: among.resolve(cast)? })
+            let method_list = (listed.proxy.remote)()?;
+            Some(Found {
+                method_list,
+                methods_before: listed.first,
+                resolved: method_list.resolve(cast)?,
+            })
         })
     }
 

@@ -36,7 +36,7 @@ impl Arrival<'_> {
         // The sender knows the method by another key if only one of the two builds has `evolve`.
         for cast in self.casts {
             if let Some(found) = self.actor.resolve(*cast)
-                && found.first + found.resolved.index == method
+                && found.methods_before + found.resolved.index == method
             {
                 return self.key.of_method(cast.key);
             }

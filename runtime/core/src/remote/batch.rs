@@ -61,6 +61,7 @@ const RUN_CASTS_MAX: usize = 256;
 /// Consecutive casts to the same receiver.
 #[derive(Default)]
 struct CastRun<'e> {
+    /// The receiver's serial (its number on this node).
     to: u64,
     casts: Vec<EncodedMessage<'e>>,
 }
@@ -80,17 +81,17 @@ impl Batch<'_> {
         let mut run = CastRun::default();
         // A node that does not trust its peers must check whether each envelope is allowed. The fast paths for casts,
         // calls and replies skip that check, so such a node does not use them.
-        let admits_all = self.session.node().only_callee().get().is_none();
+        let trusts_peers = self.session.node().only_callee().get().is_none();
 
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
             let (check, envelope) = Check::split(envelope);
-            if !admits_all {
-                return self.deliver_one(check, envelope);
+            if !trusts_peers {
+                return self.deliver_general(check, envelope);
             }
             let Some((to, method, payload)) = wire::split_cast(envelope) else {
                 // This envelope must not overtake the casts before it.
                 self.deliver_run(&mut run);
-                return self.deliver_admitted(check, envelope);
+                return self.deliver_trusted(check, envelope);
             };
 
             self.wakes.stop_batching();
@@ -118,8 +119,8 @@ impl Batch<'_> {
     }
 
     /// Delivers an envelope from a trusted peer, with a fast path for calls and replies. A traced message begins with a
-    /// different header, so it takes the general path, `deliver_one`.
-    fn deliver_admitted(
+    /// different header, so it is left to `deliver_general`.
+    fn deliver_trusted(
         &mut self,
         check: Check<'_>,
         envelope: &[u8],
@@ -127,28 +128,34 @@ impl Batch<'_> {
         match wire::split_frequent(envelope) {
             Some((Header::Call { to, method, call, deadline_ms }, payload)) => {
                 self.wakes.stop_batching();
-                let cast = EncodedMessage { key: self.session.method(method)?, check, payload };
-                self.session.on_call(to, cast, call, deadline_ms);
+                let message = EncodedMessage { key: self.session.method(method)?, check, payload };
+                self.session.on_call(to, message, call, deadline_ms);
             }
             Some((Header::Reply { call }, reply)) if check.0.is_empty() => {
                 self.wakes.add(self.session.on_answer(call, Ok(reply)));
             }
-            Some(_) | None => self.deliver_one(check, envelope)?,
+            Some(_) | None => self.deliver_general(check, envelope)?,
         }
         Ok(())
     }
 
+    /// Delivers an envelope of any kind, without a fast path.
     #[inline(never)]
-    fn deliver_one(&mut self, check: Check<'_>, envelope: &[u8]) -> Result<(), ProtocolViolation> {
-        let (header, tail) = split(envelope)?;
+    fn deliver_general(
+        &mut self,
+        check: Check<'_>,
+        envelope: &[u8],
+    ) -> Result<(), ProtocolViolation> {
+        let (header, tail) = split_header(envelope)?;
         let Header::Followed { call, time_left, is_cast_to_pid } = header else {
             return self.dispatch(header, check, tail);
         };
 
         // `Followed` wraps a message whose work a draining node waits for. The token tracks when that work is done.
         let (check, envelope) = Check::split(tail);
-        let (header, tail) = split(envelope)?;
-        if !header.has_trace() && header.context().is_none() {
+        let (header, tail) = split_header(envelope)?;
+        // If a trace context comes first, `dispatch` checks the header behind it.
+        if !header.runs_user_code() && header.trace_context().is_none() {
             return Err(ProtocolViolation(
                 "received a request to follow a message that does not invoke a method".to_owned(),
             ));
@@ -159,6 +166,7 @@ impl Batch<'_> {
         WorkToken::sync_scope(Some(token), || self.dispatch(header, check, tail))
     }
 
+    /// Unwraps a traced message, and passes the message to the session. `tail` holds the bytes after `header`.
     #[inline]
     fn dispatch(
         &mut self,
@@ -174,8 +182,8 @@ impl Batch<'_> {
             self.wakes.stop_batching();
         }
 
-        let Some(context) = header.context() else {
-            if !check.0.is_empty() && !header.has_trace() {
+        let Some(trace_context) = header.trace_context() else {
+            if !check.0.is_empty() && !header.runs_user_code() {
                 return Err(ProtocolViolation(
                     "received a schema fingerprint on a message that does not invoke a method"
                         .to_owned(),
@@ -185,9 +193,10 @@ impl Batch<'_> {
         };
 
         // The first header was a trace context, and the message's own header follows it.
-        let _traced = if trace::is_continued() { Some(trace::deliver(context)) } else { None };
-        let (header, tail) = split(tail)?;
-        if !header.has_trace() {
+        let _traced =
+            if trace::is_continued() { Some(trace::deliver(trace_context)) } else { None };
+        let (header, tail) = split_header(tail)?;
+        if !header.runs_user_code() {
             return Err(ProtocolViolation(
                 "received a trace context on a type of message that cannot carry one".to_owned(),
             ));
@@ -196,6 +205,6 @@ impl Batch<'_> {
     }
 }
 
-fn split(envelope: &[u8]) -> Result<(Header, &[u8]), ProtocolViolation> {
+fn split_header(envelope: &[u8]) -> Result<(Header, &[u8]), ProtocolViolation> {
     wire::split(envelope).map_err(|error| ProtocolViolation(format!("bad envelope: {error}")))
 }

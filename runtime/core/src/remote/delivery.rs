@@ -43,27 +43,29 @@ pub(crate) struct Delivery<'a> {
     source: Source<'a>,
     casts: &'a [EncodedMessage<'a>],
     /// The reply handle, if this delivery is a call. `casts` then holds only that call.
-    back: Option<RemoteReply>,
+    reply: Option<RemoteReply>,
     /// The receiver to which the peer must stop sending if the mailbox is full. If `None`, the overflow policy applies.
-    paused: Option<ReceiverKey>,
+    pause_key: Option<ReceiverKey>,
     /// Called for each message that is not accepted.
     on_refused: &'a mut dyn FnMut(CallError),
 }
 
 /// A callback that decodes a message's arguments with the decoder at the given index, and stores the message.
-type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
+type BuildMessage<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
 
 impl<A: Actor> ActorCell<A> {
     /// Decodes the messages of `delivery`, and appends them to the mailbox.
     pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
-        let is_call = delivery.back.is_some();
+        let is_call = delivery.reply.is_some();
         let mut messages = Arrived::with_capacity(delivery.casts.len());
-        let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
-            messages.push(Item::new(erased::decode::<A>(method, payload, reply)?, self.baggage()));
+        let build: BuildMessage<'_> = &mut |decoder_index, payload, reply| {
+            let message = erased::decode::<A>(decoder_index, payload, reply)?;
+            messages.push(Item::new(message, self.baggage()));
             Ok(())
-        });
+        };
+        let bytes = delivery.decode_all(ActorType::of::<A>(), build);
 
-        let Some(key) = delivery.paused else {
+        let Some(key) = delivery.pause_key else {
             // A delivery that cannot pause its sender has a single message, to which the overflow policy applies.
             if let Some(item) = messages.pop()
                 && let Some(message) = item.into_message()
@@ -101,12 +103,12 @@ impl Delivery<'_> {
     }
 
     /// Decodes the messages, and returns the number of bytes that count against the mailbox's limit.
-    fn decode(&mut self, actor: &ActorType, keep: Decode<'_>) -> usize {
+    fn decode_all(&mut self, actor: &ActorType, build: BuildMessage<'_>) -> usize {
         decoding::decode_from(self.source, || {
             // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
-            let mut bytes = if self.back.is_some() { size_of::<RemoteCall>() } else { 0 };
+            let mut bytes = if self.reply.is_some() { size_of::<RemoteCall>() } else { 0 };
             for cast in self.casts {
-                match decode(actor, *cast, self.back.take(), keep) {
+                match resolve_and_decode(actor, *cast, self.reply.take(), build) {
                     Ok(()) => bytes += cast.payload.len(),
                     Err(error) => (self.on_refused)(error),
                 }
@@ -115,6 +117,7 @@ impl Delivery<'_> {
         })
     }
 
+    /// Refuses the messages that the mailbox did not take because it is closed.
     #[inline]
     fn refuse_unaccepted(&mut self, count: usize) {
         for _ in 0..count {
@@ -133,14 +136,21 @@ impl dyn ActorRecord {
         to: Option<ReceiverKey>,
         casts: &[EncodedMessage<'_>],
     ) -> Verdict {
-        let paused = if self.drops_messages() { None } else { to };
+        let pause_key = if self.drops_messages() { None } else { to };
         let on_refused = &mut |error| self.note_refused(source, &error);
-        if paused.is_some() {
-            return self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+        if pause_key.is_some() {
+            return self.accept(&mut Delivery {
+                source,
+                casts,
+                reply: None,
+                pause_key,
+                on_refused,
+            });
         }
 
+        // The overflow policy applies to each message, so each gets a delivery of its own.
         for casts in casts.chunks(1) {
-            self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+            self.accept(&mut Delivery { source, casts, reply: None, pause_key, on_refused });
         }
         Verdict::Go
     }
@@ -151,15 +161,15 @@ impl dyn ActorRecord {
         source: Source<'_>,
         to: ReceiverKey,
         call: EncodedMessage<'_>,
-        back: &Arc<RemoteCall>,
+        remote_call: &Arc<RemoteCall>,
     ) -> Verdict {
-        match self.take_one(source, to, call, Some(RemoteReply { call: Arc::clone(back) })) {
+        match self.take_one(source, to, call, Some(RemoteReply { call: Arc::clone(remote_call) })) {
             Ok(verdict) => {
-                back.enqueued();
+                remote_call.enqueued();
                 verdict
             }
             Err(error) => {
-                back.refuse(error);
+                remote_call.refuse(error);
                 Verdict::Go
             }
         }
@@ -196,13 +206,13 @@ impl dyn ActorRecord {
         source: Source<'_>,
         to: ReceiverKey,
         cast: EncodedMessage<'_>,
-        back: Option<RemoteReply>,
+        reply: Option<RemoteReply>,
     ) -> Result<Verdict, CallError> {
-        let paused = if self.drops_messages() { None } else { Some(to) };
+        let pause_key = if self.drops_messages() { None } else { Some(to) };
         let mut refusal = None;
         let on_refused = &mut |error| refusal = Some(error);
         let verdict =
-            self.accept(&mut Delivery { source, casts: &[cast], back, paused, on_refused });
+            self.accept(&mut Delivery { source, casts: &[cast], reply, pause_key, on_refused });
 
         match refusal {
             Some(error) => Err(error),
@@ -240,37 +250,45 @@ pub(crate) fn decode_cast(
     cast: EncodedMessage<'_>,
 ) -> Result<Box<dyn AnyMessage>, CallError> {
     let mut message = None;
-    let keep: Decode<'_> = &mut |method, payload, _| {
-        message = Some((actor.decode)(method, payload)?);
+    let build: BuildMessage<'_> = &mut |decoder_index, payload, _| {
+        message = Some((actor.decode)(decoder_index, payload)?);
         Ok(())
     };
-    decoding::decode_from(Source { node, from }, || decode(actor, cast, None, keep))?;
+    decoding::decode_from(Source { node, from }, || resolve_and_decode(actor, cast, None, build))?;
     message.ok_or(CallError::NoProc)
 }
 
+/// Finds the method that a message is for, and calls `build` with the index of the decoder for its arguments.
 #[inline]
-fn decode(
+fn resolve_and_decode(
     actor: &ActorType,
     cast: EncodedMessage<'_>,
-    back: Option<RemoteReply>,
-    keep: Decode<'_>,
+    reply: Option<RemoteReply>,
+    build: BuildMessage<'_>,
 ) -> Result<(), CallError> {
-    let Some(Found { among, first, resolved }) = actor.resolve(cast) else {
+    let Some(Found { method_list, methods_before, resolved }) = actor.resolve(cast) else {
         return Err(CallError::BadMessage(format!("{} {NO_SUCH_METHOD}", (actor.name)())));
     };
 
-    let Resolved { mut index, encoding, arguments } = resolved;
-    // Each method has two decoders: one for its declared encoding, and one that reads the arguments by position. An actor or
-    // interface lists all its declared decoders first, and then the positional decoders.
-    index += first * DECODERS_PER_METHOD;
+    let Resolved { index: index_in_list, encoding, arguments } = resolved;
+
+    // Each method has two decoders: one for its declared encoding, and one that reads the arguments by position. They are
+    // numbered list by list, starting with the actor's own methods:
+    //
+    //     own declared | own positional | first interface's declared | first interface's positional | ...
+    let decoders_before_list = methods_before * DECODERS_PER_METHOD;
+    let mut decoder_index = decoders_before_list + index_in_list;
     if encoding == Encoding::Positional {
-        index += (among.methods)().len();
+        let declared_decoders_len = (method_list.methods)().len();
+        decoder_index += declared_decoders_len;
     }
+
+    // The caller expects the reply in the encoding in which it sent the arguments.
     if encoding != Encoding::Declared
-        && let Some(back) = &back
+        && let Some(reply) = &reply
     {
-        back.call.set_encoding(encoding);
+        reply.call.set_encoding(encoding);
     }
-    decoding::decode_value(|| keep(index, arguments, ReplyTo(back)))
+    decoding::decode_value(|| build(decoder_index, arguments, ReplyTo(reply)))
         .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
 }

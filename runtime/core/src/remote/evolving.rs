@@ -151,7 +151,7 @@ fn find_copy(named: &[u8]) -> Option<EncodedMessage<'_>> {
 /// Rebuilds a message that was encoded before the peer's greeting was known from its copy, if the peer lists only the
 /// copy's key. A node of 0.1.4 does not look for the copy itself.
 pub(crate) fn adapt(envelope: &[u8], schemas: &PeerSchemas) -> Option<Bytes> {
-    let traced = wire::split(envelope).ok().filter(|(header, _)| header.context().is_some());
+    let traced = wire::split(envelope).ok().filter(|(header, _)| header.trace_context().is_some());
     let inner = traced.map_or(envelope, |(_, tail)| tail);
     let (mut header, payload) = wire::split(inner).ok()?;
     let (Header::Cast { method, .. }

@@ -22,8 +22,8 @@ impl Peer {
     #[cold]
     #[inline(never)]
     fn token_if_work(&self, options: &SendOptions, header: &Header) -> Option<WorkToken> {
-        let is_cast = options.is_cast && header.has_trace();
-        let is_call = matches!(header, Header::Call { .. }) && !options.lane.is_for_services();
+        let is_cast = options.is_cast && header.runs_user_code();
+        let is_call = matches!(header, Header::Call { .. }) && !options.sender.is_for_services();
         if is_cast || is_call { self.token_to_send(is_cast) } else { None }
     }
 
@@ -39,17 +39,17 @@ impl Peer {
         encode: PutPayload<'_>,
     ) -> Result<(), OutletError> {
         let Some(node) = self.owner() else {
-            return session.send(options.lane, options.class, encode);
+            return session.send(options.sender, options.class, encode);
         };
         let time_left = token.time_left(&node);
         if time_left.is_zero() || !session.schemas.knows_extended_headers {
-            return session.send(options.lane, options.class, encode);
+            return session.send(options.sender, options.class, encode);
         }
 
         let call = node.next_call();
         let is_cast_to_pid = matches!(header, Header::Cast { .. });
         self.wait_for(call, Box::new(token.clone()));
-        let outcome = session.send(options.lane, options.class, &mut |out| {
+        let outcome = session.send(options.sender, options.class, &mut |out| {
             wire::put(&Header::Followed { call, time_left, is_cast_to_pid }, out.end())?;
             encode(out)
         });

@@ -3,6 +3,7 @@
 //! The peer's *route* holds the queue and the current session under one lock. An envelope is queued if no session is open,
 //! or if its sender already has envelopes in the queue. A *request* is an envelope that expects an answer, such as a call.
 //! Requests and stream items are also queued if their *lane*, one of the session's ordered streams, is busy.
+//! A *sender* is identified by a [`LaneKey`], and a lane by its number. Many senders share one lane.
 
 use std::sync::Arc;
 
@@ -35,8 +36,8 @@ impl Peer {
         envelope: Vec<u8>,
         has_reserved_ref: bool,
     ) -> Result<Accepted, CastError> {
-        let peer = &self.instance().node;
-        let no_connection = || CastError::NoConnection(peer.clone());
+        let peer_name = &self.instance().node;
+        let no_connection = || CastError::NoConnection(peer_name.clone());
         let node = self.owner().ok_or_else(no_connection)?;
         if node.is_superseded(self.instance()) {
             return Err(CastError::NoProc);
@@ -67,7 +68,7 @@ impl Peer {
                 State::Up(_)
                     if options.class == Class::Forced && !route.queue.has_room_for(&entry) =>
                 {
-                    route.refuse_requests(&|sender| sender == options.lane);
+                    route.refuse_requests(&|sender| sender == options.sender);
                 }
                 State::Connecting(_) | State::Up(_) | State::Holding(_) => {}
             }
@@ -80,12 +81,14 @@ impl Peer {
     fn send_or_queue(&self, route: &mut Route, entry: Entry) -> Result<Accepted, CastError> {
         let options = entry.options;
         let mut busy_lane = None;
-        if let Some(session) = route.direct(options.lane) {
+        if let Some(session) = route.direct(options.sender) {
             let sent = Accepted { epoch: session.epoch, is_queued: false };
             match session.send_entry(&entry, options.class) {
                 Ok(()) => return Ok(sent),
+                // The link or monitor breaks when this node handles the loss of the session.
                 Err(OutletError::Closed) if options.makes_bond() => return Ok(sent),
                 Err(OutletError::Busy { lane }) => busy_lane = Some(lane),
+                // The session is about to close as idle. Envelopes wait until it resumes, or for the next session.
                 Err(OutletError::Idle) => route.state = State::Holding(Arc::clone(session)),
                 Err(error) => return Err(CastError::from_outlet(error, &self.instance().node)),
             }
@@ -95,7 +98,7 @@ impl Peer {
             return Err(CastError::Overloaded);
         }
         if let Some(lane) = busy_lane {
-            route.queue.wait_for(lane, options.lane);
+            route.queue.wait_for_lane(lane, options.sender);
         }
         Ok(Accepted { epoch: self.epoch(), is_queued: true })
     }
@@ -144,7 +147,7 @@ impl Peer {
         // The queue is read first, because casts move from there to the session.
         let mut keys: Vec<_> = self.route.read(|route| {
             let casts = route.queue.options().filter(|options| options.class == Class::Cast);
-            casts.map(|options| options.lane).collect()
+            casts.map(|options| options.sender).collect()
         });
         keys.dedup();
 
@@ -156,13 +159,13 @@ impl Peer {
 
     /// Waits until a refused cast is worth retrying. It waits for room at the receiver, then in the queue, then in the
     /// lane.
-    pub(crate) async fn ready_on(&self, lane: LaneKey, to: ReceiverKey, method: MethodKey) {
+    pub(crate) async fn ready_on(&self, sender: LaneKey, to: ReceiverKey, method: MethodKey) {
         self.pauses.ready(to, method).await;
-        self.route.ready(lane).await;
+        self.route.ready(sender).await;
 
         let outlet = self.route.open().as_ref().map(|session| Arc::clone(&session.outlet));
         if let Some(outlet) = outlet {
-            outlet.ready(lane).await;
+            outlet.ready(sender).await;
         }
     }
 
@@ -174,11 +177,11 @@ impl Peer {
             deferred = std::mem::take(&mut route.deferred);
             outcome
         });
-        self.perform(deferred);
+        self.perform_deferred(deferred);
         outcome
     }
 
-    fn perform(self: &Arc<Self>, deferred: Vec<Deferred>) {
+    fn perform_deferred(self: &Arc<Self>, deferred: Vec<Deferred>) {
         let Some(node) = self.owner() else { return };
         for work in deferred {
             match work {
@@ -187,14 +190,15 @@ impl Peer {
                     self.fail_unsent(&node, call, CallError::BadMessage(refusal(self).to_string()));
                 }
                 Deferred::Unreadable(_) => {
-                    let peer = self.instance().node.as_str();
-                    node.report_problem(Loss::BadMessage.problem(peer, &refusal(self)));
+                    let peer_name = self.instance().node.as_str();
+                    node.report_problem(Loss::BadMessage.problem(peer_name, &refusal(self)));
                 }
                 Deferred::Close(stream) => self.reply_streams.close(stream),
             }
         }
     }
 
+    /// Fails a request that never left the queue, if its caller still waits.
     fn fail_unsent(self: &Arc<Self>, node: &Node, call: CallRef, error: CallError) {
         let Some(slot) = self.take_slot(call) else { return };
         if let Some(caller) = slot.fill(Source { node, from: self }, Err(error)) {

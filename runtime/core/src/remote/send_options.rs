@@ -9,7 +9,8 @@ use crate::remote::wire::CallRef;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SendOptions {
-    pub(super) lane: LaneKey,
+    /// Envelopes of the same sender stay in order. The session chooses their lane from this key.
+    pub(super) sender: LaneKey,
     pub(super) class: Class,
     /// Whether to open a session for the envelope if there is none.
     pub(super) dials: bool,
@@ -61,17 +62,17 @@ impl Class {
 }
 
 impl SendOptions {
-    /// The options for a cast to an actor of this type, on the given lane.
+    /// The options for a cast from `sender` to an actor of this type.
     #[inline]
-    pub(crate) const fn cast_to(actor: &ActorType, lane: LaneKey) -> Self {
+    pub(crate) const fn cast_to(actor: &ActorType, sender: LaneKey) -> Self {
         let is_cast = !actor.is_built_in;
-        Self { lane, class: Class::Cast, dials: true, outlives_session: true, is_cast }
+        Self { sender, class: Class::Cast, dials: true, outlives_session: true, is_cast }
     }
 
     #[inline]
-    pub(crate) const fn request(lane: LaneKey, call: CallRef, timeout: Timeout) -> Self {
+    pub(crate) const fn request(sender: LaneKey, call: CallRef, timeout: Timeout) -> Self {
         let class = Class::Request { call, timeout };
-        Self { lane, class, dials: true, outlives_session: true, is_cast: false }
+        Self { sender, class, dials: true, outlives_session: true, is_cast: false }
     }
 
     /// Tells the transport what kind of envelope this is.

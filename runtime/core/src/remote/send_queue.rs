@@ -121,7 +121,7 @@ impl SendQueue {
                 self.is_empty() || self.forced_bytes + entry.weight() <= FORCED_BYTES_MAX
             }
             Class::Request { .. } | Class::Batch { .. } => {
-                let own_bytes = match self.senders.get(&entry.options.lane.0) {
+                let own_bytes = match self.senders.get(&entry.options.sender.0) {
                     Some(sender) => sender.request_bytes,
                     None => 0,
                 };
@@ -132,7 +132,7 @@ impl SendQueue {
 
     pub(super) fn push(&mut self, entry: Entry) {
         self.pushed += 1;
-        let position = Position { sender: entry.options.lane.0, number: self.pushed };
+        let position = Position { sender: entry.options.sender.0, number: self.pushed };
         let sender = self.senders.entry(position.sender).or_default();
         sender.len += 1;
 
@@ -190,7 +190,7 @@ impl SendQueue {
 /// Sharing a busy lane.
 impl SendQueue {
     /// Lets a sender's first envelope wait for a lane.
-    pub(super) fn wait_for(&mut self, lane: u8, key: LaneKey) {
+    pub(super) fn wait_for_lane(&mut self, lane: u8, key: LaneKey) {
         let Some(position) = self.first_of(key) else { return };
         let Some(entry) = self.entry(position) else { return };
         let weight = entry.weight() as u64;

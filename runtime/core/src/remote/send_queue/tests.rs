@@ -15,11 +15,11 @@ fn request(sender: u64, call: u64, bytes: usize) -> Entry {
 }
 
 fn push_waiting(queue: &mut SendQueue, entry: Entry) {
-    let sender = entry.options.lane;
+    let sender = entry.options.sender;
     let is_first = !queue.has_sender(sender);
     queue.push(entry);
     if is_first {
-        queue.wait_for(LANE, sender);
+        queue.wait_for_lane(LANE, sender);
     }
 }
 
@@ -28,7 +28,7 @@ fn served(queue: &mut SendQueue) -> Vec<u64> {
     let mut senders = Vec::new();
     while let Some(position) = queue.next_for(LANE) {
         queue.remove(position);
-        queue.wait_for(LANE, position.sender());
+        queue.wait_for_lane(LANE, position.sender());
         senders.push(position.sender().0);
     }
     senders
