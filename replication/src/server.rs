@@ -23,7 +23,7 @@ use starlings_runtime::{
 };
 
 use crate::driver::Service;
-use crate::services::{LEAVE_MAX, Services, leave};
+use crate::services::{LEAVE_MAX, Services, leave_services};
 
 /// The argument with which a server starts. It tells the server how to find or create its service on the node.
 #[derive(Clone)]
@@ -86,7 +86,7 @@ pub fn open_service(node: &Node, service: &Arc<dyn Service>) {
 /// until this function returns.
 #[doc(hidden)]
 pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
-    leave(node, std::slice::from_ref(service)).await;
+    leave_services(node, std::slice::from_ref(service)).await;
     Services::of(node).close(service);
 }
 
@@ -293,29 +293,40 @@ server!(
     ServerApart, service_thread = true
 );
 
-/// Intercepts the request to stop a server. If the reason is `Shutdown`, the service leaves first, while the server can
-/// still send and receive for it.
+/// Intercepts the request to stop a server, so that its service can leave while the server still sends and receives for it.
 fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
-    let own = node.clone();
-    let stopped = server.clone();
-    node.at_stop(server, move |reason| {
-        let node = own.clone();
-        let reason = reason.clone();
-        own.run(async move {
-            if reason == ExitReason::Shutdown {
-                if node.is_leaving() && is_system_child(&node, &stopped) {
-                    // The node is shutting down, and stops its servers one by one. The first server makes all services
-                    // leave at once, so that they share one deadline.
-                    Services::of(&node).leave().await;
-                } else {
-                    leave(&node, &[service]).await;
-                }
-            }
-            node.stop(&stopped, reason);
-        });
-    });
+    let on_stop_requested = {
+        let node = node.clone();
+        let server = server.clone();
+        move |reason: &ExitReason| {
+            node.run(leave_then_stop(node.clone(), server, service, reason.clone()));
+        }
+    };
+    node.at_stop(server, on_stop_requested);
 }
 
+/// Lets the service leave if the reason is `Shutdown`, and then repeats the intercepted request to stop its server.
+async fn leave_then_stop(
+    node: Node,
+    server: AnyPid,
+    service: Arc<dyn Service>,
+    reason: ExitReason,
+) {
+    if reason == ExitReason::Shutdown {
+        let stops_with_node = node.is_leaving() && is_system_child(&node, &server);
+        if stops_with_node {
+            // The node stops its servers one by one. The first server makes all services leave at once, so that they
+            // share one deadline.
+            let all_services = Services::of(&node);
+            all_services.leave().await;
+        } else {
+            leave_services(&node, &[service]).await;
+        }
+    }
+    node.stop(&server, reason);
+}
+
+/// Whether the actor is a child of the node's own supervisor, rather than of one of the program's.
 fn is_system_child(node: &Node, pid: &AnyPid) -> bool {
     node.actor_info(pid).is_some_and(|info| info.parent.as_ref() == node.system())
 }

@@ -92,7 +92,7 @@ async fn goodbye(node: &Node, lost_after: Duration) -> u64 {
         drivers[1].apply(|machine, _, _| machine.would_lose = false);
     });
     let began = Instant::now();
-    leave(node, &services).await;
+    leave_services(node, &services).await;
     began.elapsed().as_secs()
 }
 
@@ -126,10 +126,10 @@ async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
     let began = Instant::now();
     let second = async {
         tokio::time::sleep(LEAVE_MAX / 2).await;
-        leave(&node, &services).await;
+        leave_services(&node, &services).await;
         began.elapsed().as_secs()
     };
-    let ((), takes) = tokio::join!(leave(&node, &services), second);
+    let ((), takes) = tokio::join!(leave_services(&node, &services), second);
     assert_eq!(takes, LEAVE_MAX.as_secs());
     assert!(!services[0].leave(), "the service has finished leaving");
 }
@@ -207,7 +207,10 @@ async fn a_goodbye_ends_at_the_instant_at_which_it_is_answered_or_the_service_is
     for change in changes {
         let node = node();
         let services = [open_pending(&node).1];
-        assert_eq!(time_of(leave(&node, &services), || change(&*services[0])).await, CHANGE_AFTER);
+        assert_eq!(
+            time_of(leave_services(&node, &services), || change(&*services[0])).await,
+            CHANGE_AFTER
+        );
     }
 }
 

@@ -59,7 +59,7 @@ impl State {
     /// Call it only just before a lookup.
     fn forget_stored_requests(&mut self) -> &mut Requests {
         let requests = &mut self.durable.get_or_insert_default().requests;
-        let len = requests.commits.partition_point(|(commit, _)| self.output.is_durable(*commit));
+        let len = requests.commits.partition_point(|(commit, _)| self.output.is_stored(*commit));
         for (_, request_id) in requests.commits.drain(..len) {
             requests.added.remove(&request_id);
         }

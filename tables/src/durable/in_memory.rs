@@ -167,7 +167,7 @@ impl State {
     }
 
     pub(super) const fn is_all_stored(&self) -> bool {
-        self.output.is_durable(self.output.persisted())
+        self.output.is_stored(self.output.persisted())
     }
 }
 
@@ -227,11 +227,11 @@ impl Instance {
     pub(super) async fn is_stored(&self, number: u64) -> bool {
         self.until(|state| {
             let will_never_begin = state.has_exited && state.output.persisted() < number;
-            state.output.is_durable(number) || state.output.has_failed() || will_never_begin
+            state.output.is_stored(number) || state.output.has_failed() || will_never_begin
         })
         .await;
 
-        self.state.lock().output.is_durable(number)
+        self.state.lock().output.is_stored(number)
     }
 
     pub(super) fn wall_clock_ms(&self) -> u64 {

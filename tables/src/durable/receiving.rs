@@ -87,7 +87,7 @@ impl Instance {
     fn read_replica(&self, position: LogPosition) {
         let mut state = self.state.lock();
         let last_commit = state.book().inbox.last_commit;
-        if !state.output.is_durable(last_commit) || state.book().requests.has_queued_calls() {
+        if !state.output.is_stored(last_commit) || state.book().requests.has_queued_calls() {
             return;
         }
         let Some(view) = self.tables.replica_at(position) else { return };

@@ -7,6 +7,10 @@
 //! While an entry is uncommitted, small operations wait in order to share the next entry. Once enough bytes are waiting, they
 //! are appended without waiting for the commit, so that a single save can cover all of them.
 //!
+//! The node nearest to the leader would win every race for a busy row. A session whose transaction keeps losing therefore
+//! gets a *reservation* of the rows. Other sessions' writes to them are *parked*: they wait, for a limited time, until the
+//! reservation ends.
+//!
 //! A *listed* node is configured as a voter, but gets its vote only after it has caught up. While it lags far behind, the
 //! leader slows the writers down: it appends only half as many bytes as that node acknowledges, plus 256 KiB a second.
 
@@ -163,6 +167,7 @@ impl LeaderState {
         self.guests.take(replica)
     }
 
+    /// Queues a node's batch of operations for the next entries.
     pub(super) fn on_submit(
         &mut self,
         now: Duration,
@@ -170,14 +175,19 @@ impl LeaderState {
         ops: &Bytes,
         replica: &Replica,
     ) {
+        // If the sender and the leader form a quorum, as two of three voters do, an entry is committed once both have saved
+        // it. A sender that is told of the leader's saves can see that for itself, a round trip earlier.
         if let Some(follower) = self.followers.get_mut(&from)
             && replica.log.config().is_quorum(|id| id == from || id == replica.log.me())
         {
-            follower.announce_saves();
+            follower.subscribe_to_leader_saves();
         }
 
         let sessions = replica.store().sessions();
-        if !self.proposals.add(now, ops, sessions, &mut self.reservations) {
+        let is_all_queued = self.proposals.add(now, ops, sessions, &mut self.reservations);
+        if !is_all_queued {
+            // A dropped operation may be one that is already applied, and that a guest has resent because its report was
+            // lost. No new entry will cause another report, so schedule one here. This does nothing for a member.
             self.guests.schedule(from, replica.last_applied());
         }
     }
@@ -217,6 +227,7 @@ impl LeaderState {
         if let Some(follower) = self.followers.get_mut(&from) {
             follower.on_appended(now, answer, replica, sizes, &mut self.transfers);
             if !replica.log.config().is_voter(from) {
+                // The follower may have caught up far enough to get its vote.
                 self.is_review_due = true;
             }
         }
@@ -274,8 +285,10 @@ impl LeaderState {
         }
 
         let conflicts = std::mem::take(&mut replica.journal().conflicts);
-        let has_ended = self.reservations.update(now, &conflicts, replica.store().sessions());
-        if has_ended || self.proposals.deadline().is_some_and(|deadline| deadline <= now) {
+        let has_reservation_ended =
+            self.reservations.update(now, &conflicts, replica.store().sessions());
+        let is_parked_write_due = self.proposals.deadline().is_some_and(|deadline| deadline <= now);
+        if has_reservation_ended || is_parked_write_due {
             self.proposals.unpark(now, &mut self.reservations);
         }
 
@@ -283,9 +296,9 @@ impl LeaderState {
     }
 
     fn compare_disks(&mut self, now: Duration, replica: &Replica) {
-        let stable = replica.log.stable_index();
+        let leader_saved = replica.log.stable_index();
         match self.disk {
-            Disk::Overtaken { index, slow_at } if stable < index => {
+            Disk::Overtaken { index, slow_at } if leader_saved < index => {
                 if slow_at <= now {
                     self.disk = Disk::Slow;
                     self.is_review_due = true;
@@ -294,7 +307,7 @@ impl LeaderState {
             Disk::KeepsUp | Disk::Overtaken { .. } => {
                 self.disk = match self.quorum_save_time(now, replica) {
                     Some(time) => Disk::Overtaken {
-                        index: stable + 1,
+                        index: leader_saved + 1,
                         slow_at: now + OVERTAKEN_MAX.max(SLOWER_FACTOR * time),
                     },
                     None => Disk::KeepsUp,
@@ -308,17 +321,19 @@ impl LeaderState {
     ///
     /// A quorum's time is the slowest recent save of any of its members. If several quorums are ahead, the fastest counts.
     fn quorum_save_time(&self, now: Duration, replica: &Replica) -> Option<Duration> {
-        let stable = replica.log.stable_index();
-        if stable >= replica.log.last().index {
+        let leader_saved = replica.log.stable_index();
+        if leader_saved >= replica.log.last().index {
             return None;
         }
 
         let mut fastest = None;
-        for candidate in self.followers.values().filter(|follower| follower.match_index > stable) {
+        for candidate in
+            self.followers.values().filter(|follower| follower.match_index > leader_saved)
+        {
             let time = candidate.slowest(now);
             let is_quorum = replica.log.config().is_quorum(|id| {
                 let Some(follower) = self.followers.get(&id) else { return false };
-                follower.match_index > stable && follower.slowest(now) <= time
+                follower.match_index > leader_saved && follower.slowest(now) <= time
             });
             if is_quorum && fastest.is_none_or(|fastest| time < fastest) {
                 fastest = Some(time);
@@ -353,6 +368,7 @@ impl LeaderState {
                     return Proposed::Entry;
                 }
                 Some(Change::Leader(successors)) => return self.hand_over(replica, &successors),
+                // No other voter can take over, so the comparison of the disks starts again.
                 None if self.disk == Disk::Slow => self.disk = Disk::KeepsUp,
                 None => {}
             }
@@ -422,13 +438,13 @@ impl LeaderState {
         sizes: &Sizes,
         batches: &mut Vec<Bytes>,
     ) {
-        let is_awaited = |id: MemberId, follower: &Progress| {
+        let sets_pace = |id: MemberId, follower: &Progress| {
             !replica.log.config().is_voter(id)
                 && follower.lags(now, replica, sizes)
                 && members.is_listed(id)
         };
         for (id, follower) in &self.followers {
-            if !follower.has_credit() && is_awaited(*id, follower) {
+            if !follower.has_credit() && sets_pace(*id, follower) {
                 return;
             }
         }
@@ -436,7 +452,7 @@ impl LeaderState {
         self.proposals.take(replica.log.last().index + 1, sizes.message_bytes, batches);
         let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
         for (id, follower) in &mut self.followers {
-            if is_awaited(*id, follower) {
+            if sets_pace(*id, follower) {
                 follower.spend_credit(bytes);
             }
         }
@@ -510,6 +526,7 @@ impl LeaderState {
         }
     }
 
+    /// Whether the leader and the followers for which `holds` is true form a quorum.
     fn is_quorum(&self, replica: &Replica, holds: impl Fn(&Progress) -> bool) -> bool {
         let me = replica.log.me();
         let config = replica.log.config();

@@ -116,7 +116,8 @@ impl Progress {
         self.is_due = true;
     }
 
-    pub(super) const fn announce_saves(&mut self) {
+    /// Until the next heartbeat, makes `flush` tell the follower when the leader has saved further entries.
+    pub(super) const fn subscribe_to_leader_saves(&mut self) {
         self.wants_saves = true;
     }
 

@@ -8,6 +8,9 @@
 //! If a write times out after it was sent, a `Cancel` with the same number replaces it at once. Whichever is applied first
 //! decides the outcome, so the write is decided even if nobody asks for its outcome.
 //!
+//! A request is *pending* until it has its outcome, and *in flight* once it has been sent to the current leader. For flow
+//! control, the *window* limits the bytes in flight. It grows while outcomes arrive quickly, and shrinks when they are late.
+//!
 //! While a request is in flight, later requests *gather*: they wait briefly, in order to share a batch. With 16 callers,
 //! gathering increases the rate of commits by a fifth.
 //!
@@ -118,11 +121,13 @@ pub(super) struct Requests {
     /// How many pending requests are releases of locks. They do not count towards `REQUESTS_MAX`, because the number of
     /// locks already limits them.
     releases: usize,
-    bytes: usize,
+    /// The bytes of all pending requests, whether in flight or unsent.
+    pending_bytes: usize,
     /// The requests with this number or a higher number have yet to be sent to the current leader.
-    unsent: u64,
-    /// The bytes of the requests before `unsent`.
-    sent_bytes: usize,
+    first_unsent: u64,
+    /// The bytes of the pending requests before `first_unsent`.
+    in_flight_bytes: usize,
+    /// No further request is sent while `in_flight_bytes` exceeds this window.
     window: Window,
     /// When a request last got its outcome.
     progress_at: Duration,
@@ -140,9 +145,9 @@ impl Requests {
             last_number: 0,
             pending: OrdMap::new(),
             releases: 0,
-            bytes: 0,
-            unsent: 0,
-            sent_bytes: 0,
+            pending_bytes: 0,
+            first_unsent: 0,
+            in_flight_bytes: 0,
             window: Window::new(),
             progress_at: Duration::ZERO,
             last_sent_at: Duration::ZERO,
@@ -165,7 +170,7 @@ impl Requests {
     /// Queues a write, and returns its number, or `None` if too many are waiting.
     pub(super) fn write(&mut self, now: Duration, change: Bytes, content: Content) -> Option<u64> {
         let has_room = self.pending.len() - self.releases < REQUESTS_MAX
-            && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
+            && self.pending_bytes + change.len() <= REQUESTS_BYTES_MAX;
         if !has_room {
             return None;
         }
@@ -183,27 +188,27 @@ impl Requests {
     fn add(&mut self, kind: Kind) -> u64 {
         let pending = Pending { kind, sent: None };
         self.last_number += 1;
-        self.bytes += pending.bytes();
+        self.pending_bytes += pending.bytes();
         self.pending.insert(self.last_number, pending);
         self.last_number
     }
 
     fn take(&mut self, number: u64) -> Option<Pending> {
         let pending = self.pending.remove(&number)?;
-        self.bytes -= pending.bytes();
+        self.pending_bytes -= pending.bytes();
         if matches!(pending.kind, Kind::Release(_)) {
             self.releases -= 1;
         }
-        if number < self.unsent {
-            self.sent_bytes -= pending.bytes();
+        if number < self.first_unsent {
+            self.in_flight_bytes -= pending.bytes();
         }
         Some(pending)
     }
 
     /// Marks all requests without an outcome as unsent.
     pub(super) const fn resend_all(&mut self) {
-        self.unsent = 0;
-        self.sent_bytes = 0;
+        self.first_unsent = 0;
+        self.in_flight_bytes = 0;
         self.control_sent_at = None;
     }
 
@@ -316,8 +321,9 @@ impl Requests {
     }
 
     fn resend_at(&self) -> Option<Duration> {
-        let oldest = self.pending.range(..self.unsent).next().and_then(|(_, pending)| pending.sent);
-        let beats = u32::try_from(1 + self.sent_bytes / SLOW_LINK_BYTES).unwrap_or(u32::MAX);
+        let oldest =
+            self.pending.range(..self.first_unsent).next().and_then(|(_, pending)| pending.sent);
+        let beats = u32::try_from(1 + self.in_flight_bytes / SLOW_LINK_BYTES).unwrap_or(u32::MAX);
         oldest.or(self.control_sent_at).map(|sent| sent + HEARTBEAT * beats)
     }
 
@@ -336,41 +342,69 @@ impl Requests {
         sizes: &Sizes,
     ) -> Option<Bytes> {
         self.gathering_until = None;
-        let Some(&floor) = self.pending.keys().next() else {
+
+        // For the window, every request before the oldest pending one counts as acknowledged.
+        let Some(&oldest_pending) = self.pending.keys().next() else {
             self.window.on_acknowledged(now, self.last_number);
             return None;
         };
-        self.window.on_acknowledged(now, floor - 1);
+        self.window.on_acknowledged(now, oldest_pending - 1);
+
         let Some(session) = self.session else {
             return self.session_control(now, Op::Begin(self.token, me));
         };
 
-        // While an earlier request is in flight, a small batch waits here for more requests. The leader would hold it back
-        // anyway until the previous entry is committed. A large batch is sent at once, so that the leader can begin its
-        // next entry without waiting for a round trip.
-        let is_small = ((self.bytes - self.sent_bytes) as u64) < self.batch_bytes_min(sizes);
-        let until = self.last_sent_at + GATHER_MAX;
-        if floor < self.unsent && is_small && now < until {
-            if self.unsent <= self.last_number {
-                self.gathering_until = Some(until);
+        let gather_deadline = self.last_sent_at + GATHER_MAX;
+        if self.should_gather(oldest_pending, sizes) && now < gather_deadline {
+            let has_unsent = self.first_unsent <= self.last_number;
+            if has_unsent {
+                self.gathering_until = Some(gather_deadline);
             }
             return None;
         }
 
+        self.next_batch(now, session, oldest_pending, has_lease, sizes)
+    }
+
+    /// Whether the unsent requests should wait for more requests.
+    ///
+    /// While an earlier request is in flight, a small batch waits, because the leader would hold it back anyway until the
+    /// previous entry is committed. A large batch is sent at once, so that the leader can begin its next entry without
+    /// waiting for a round trip.
+    fn should_gather(&self, oldest_pending: u64, sizes: &Sizes) -> bool {
+        let unsent_bytes = (self.pending_bytes - self.in_flight_bytes) as u64;
+        let is_small = unsent_bytes < self.batch_bytes_min(sizes);
+        let is_any_in_flight = oldest_pending < self.first_unsent;
+        is_any_in_flight && is_small
+    }
+
+    /// Encodes unsent requests, in order, until the batch or the window is full, and marks them as sent.
+    fn next_batch(
+        &mut self,
+        now: Duration,
+        session: u64,
+        oldest_pending: u64,
+        has_lease: bool,
+        sizes: &Sizes,
+    ) -> Option<Bytes> {
         let mut batch = None;
-        let mut bytes = 0;
-        for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
-            if self.sent_bytes as u64 > self.window.bytes(sizes) {
+        let mut batch_bytes = 0;
+        for (number, pending) in self.pending.range_mut(self.first_unsent..).take(MESSAGES_MAX) {
+            if self.in_flight_bytes as u64 > self.window.bytes(sizes) {
                 self.window.on_full(now, number - 1);
                 break;
             }
-            let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
-                || *number >= floor + AHEAD_MAX;
-            if is_full {
+
+            // An empty batch accepts a request of any size, or a large write could never be sent.
+            let is_batch_full =
+                batch_bytes > 0 && (batch_bytes + pending.bytes()) as u64 > sizes.message_bytes;
+            let is_too_far_ahead = *number >= oldest_pending + AHEAD_MAX;
+            if is_batch_full || is_too_far_ahead {
                 break;
             }
 
-            let request = Request { session, number: *number, floor };
+            // The floor tells the store that it may forget the outcomes of all requests with lower numbers.
+            let request = Request { session, number: *number, floor: oldest_pending };
             let op = match &pending.kind {
                 Kind::Write { content: Content::OwnedRows, .. } if !has_lease => break,
                 Kind::Write { change, .. } => Op::Write(request, change),
@@ -383,11 +417,11 @@ impl Requests {
                 op.write(batch.get_or_insert_default());
             }
 
-            bytes += pending.bytes() + OP_OVERHEAD_BYTES;
-            self.sent_bytes += pending.bytes();
+            batch_bytes += pending.bytes() + OP_OVERHEAD_BYTES;
+            self.in_flight_bytes += pending.bytes();
             pending.mark_sent(now, self.progress_at);
             self.last_sent_at = now;
-            self.unsent = number + 1;
+            self.first_unsent = number + 1;
         }
         batch.map(Batch::into_bytes)
     }
@@ -395,7 +429,7 @@ impl Requests {
     /// The size at which gathered requests are sent without further waiting. Each batch costs every replica several
     /// messages, so the size grows with the bytes that are already in flight.
     fn batch_bytes_min(&self, sizes: &Sizes) -> u64 {
-        (self.sent_bytes as u64 / 2).clamp(sizes.message_bytes / 8, sizes.message_bytes / 2)
+        (self.in_flight_bytes as u64 / 2).clamp(sizes.message_bytes / 8, sizes.message_bytes / 2)
     }
 
     /// The batch that ends the session, if it is due.
@@ -403,6 +437,7 @@ impl Requests {
         self.session_control(now, Op::End(self.session?))
     }
 
+    /// Returns a batch with the session's `Op::Begin` or `Op::End`, unless one is already in flight.
     fn session_control(&mut self, now: Duration, op: Op<'_>) -> Option<Bytes> {
         if self.control_sent_at.is_some() {
             return None;

@@ -33,7 +33,7 @@ pub(super) struct Commit {
     /// The messages and request IDs of a durable actor.
     pub(crate) rows: Vec<RowChange>,
     /// The number of the latest call to `persist` that it stands for, or 0.
-    pub(crate) persisted: u64,
+    pub(crate) last_persist: u64,
     /// The casts whose handlers have made those calls.
     pub(crate) casts: Casts,
     /// Whether an earlier attempt to write a part of it may have been committed.
@@ -61,7 +61,7 @@ impl Change {
 
 impl Commit {
     pub(crate) const fn is_empty(&self) -> bool {
-        self.state.is_none() && self.changes.is_empty() && self.persisted == 0
+        self.state.is_none() && self.changes.is_empty() && self.last_persist == 0
     }
 
     pub(crate) const fn bytes(&self) -> usize {
@@ -89,7 +89,7 @@ impl Commit {
 
     /// Makes this commit stand for a later one too.
     pub(super) fn append(&mut self, later: Self) {
-        let Self { state, callers, changes, rows, persisted, casts, is_in_doubt } = later;
+        let Self { state, callers, changes, rows, last_persist, casts, is_in_doubt } = later;
 
         // Only the newest state is written, but all callers get the outcome.
         if state.is_some() {
@@ -101,7 +101,7 @@ impl Commit {
 
         self.changes.extend(changes);
         self.add_rows(rows);
-        self.persisted = self.persisted.max(persisted);
+        self.last_persist = self.last_persist.max(last_persist);
         self.casts.append(casts);
         self.is_in_doubt |= is_in_doubt;
     }

@@ -157,7 +157,7 @@ impl Custody {
     }
 
     /// Why this node has given the type up, if it has.
-    pub(super) fn exclusion(&self) -> Option<TableError> {
+    pub(super) fn error(&self) -> Option<TableError> {
         self.inner.lock().verdict()?.err()
     }
 

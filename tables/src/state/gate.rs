@@ -36,7 +36,7 @@ impl State {
 
 impl Gate for Instance {
     fn admit(self: Arc<Self>) -> Admission {
-        if let Some(error) = self.exclusion() {
+        if let Some(error) = self.custody_error() {
             return Admission::Exit(no_store(&error));
         }
         if self.is_outdated() {
@@ -97,13 +97,13 @@ impl Gate for Instance {
     }
 
     fn interruption(&self) -> Option<ExitReason> {
-        let exclusion = self.exclusion();
+        let custody_error = self.custody_error();
         let state = self.state.lock();
         if state.ownership.role() == Role::Replaced {
             Some(replaced())
         } else if !self.traits.will_be_restarted {
             None
-        } else if let Some(error) = exclusion {
+        } else if let Some(error) = custody_error {
             Some(no_store(&error))
         } else {
             state

@@ -225,9 +225,9 @@ impl Instance {
         }))
     }
 
-    /// Why this node has given the actor's type up, if it has.
-    pub(super) fn exclusion(&self) -> Option<TableError> {
-        self.custody.as_ref()?.exclusion()
+    /// Returns an error if this node has lost *custody* of the actor's type, which is the right to own its saved state.
+    pub(super) fn custody_error(&self) -> Option<TableError> {
+        self.custody.as_ref()?.error()
     }
 
     /// Adds the actor's kind and key to an error.

@@ -1,4 +1,4 @@
-//! The *output gate* holds back an actor's replies until the state that the actor passed to `persist` is *durable*, which
+//! The *output gate* holds back an actor's replies until the state that the actor passed to `persist` is *stored*, which
 //! means that the store has committed it. This module only decides when each reply may leave, and whether it succeeds. It
 //! performs no I/O.
 //!
@@ -9,7 +9,7 @@
 //! whose senders cannot learn that it was lost. If a `persist` fails for good, the actor exits, because its memory has
 //! changes that the store may lack.
 //!
-//! Invariant: replies leave in the order in which they came, and a reply succeeds only if its state is durable.
+//! Invariant: replies leave in the order in which they came, and a reply succeeds only if its state is stored.
 
 use std::collections::VecDeque;
 
@@ -23,8 +23,8 @@ const HELD_REPLIES_MAX: usize = 1024;
 pub(crate) struct Output<R> {
     /// The number of the latest call to `persist`.
     persisted: u64,
-    /// The calls to `persist` up to this number are durable.
-    durable: u64,
+    /// The calls to `persist` up to this number are stored.
+    stored: u64,
     /// Each reply with the number of the `persist` that it waits for, oldest first.
     held: VecDeque<(u64, R)>,
     /// Whether a thread is sending replies. To keep the order, new replies are queued for that thread to send.
@@ -32,7 +32,7 @@ pub(crate) struct Output<R> {
     failure: Option<Box<Failure>>,
 }
 
-/// The calls to `persist` from the number `first` on will never be durable.
+/// The calls to `persist` from the number `first` on will never be stored.
 struct Failure {
     first: u64,
     reason: ExitReason,
@@ -40,7 +40,7 @@ struct Failure {
 
 impl<R> Default for Output<R> {
     fn default() -> Self {
-        Self { persisted: 0, durable: 0, held: VecDeque::new(), is_releasing: false, failure: None }
+        Self { persisted: 0, stored: 0, held: VecDeque::new(), is_releasing: false, failure: None }
     }
 }
 
@@ -49,8 +49,8 @@ impl<R> Output<R> {
         self.persisted
     }
 
-    pub(crate) const fn is_durable(&self, number: u64) -> bool {
-        number <= self.durable
+    pub(crate) const fn is_stored(&self, number: u64) -> bool {
+        number <= self.stored
     }
 
     pub(crate) const fn has_failed(&self) -> bool {
@@ -63,7 +63,7 @@ impl<R> Output<R> {
 
     /// Whether a reply must be passed to [`Output::hold`] instead of being sent.
     pub(super) fn holds_replies(&self) -> bool {
-        !self.is_durable(self.persisted) || self.is_releasing || !self.held.is_empty()
+        !self.is_stored(self.persisted) || self.is_releasing || !self.held.is_empty()
     }
 
     pub(crate) fn hold(&mut self, reply: R) {
@@ -75,20 +75,20 @@ impl<R> Output<R> {
         self.persisted += 1;
     }
 
-    /// Notes that a call to `persist` could not queue its state. Earlier states may still become durable.
+    /// Notes that a call to `persist` could not queue its state. Earlier states may still be stored.
     pub(crate) fn on_refused(&mut self, reason: ExitReason) {
         self.persisted += 1;
         self.failure.get_or_insert_with(|| Box::new(Failure { first: self.persisted, reason }));
     }
 
-    /// Notes that a write was committed, which makes the calls to `persist` up to `number` durable.
+    /// Notes that a write was committed, so the calls to `persist` up to `number` are stored.
     pub(super) const fn on_written(&mut self, number: u64) {
-        self.durable = number;
+        self.stored = number;
     }
 
-    /// Notes that a write has failed for good. No further write follows, so every `persist` that is not durable yet fails.
+    /// Notes that a write has failed for good. No further write follows, so every `persist` that is not stored yet fails.
     pub(super) fn on_write_failed(&mut self, reason: ExitReason) {
-        self.failure = Some(Box::new(Failure { first: self.durable + 1, reason }));
+        self.failure = Some(Box::new(Failure { first: self.stored + 1, reason }));
     }
 
     /// Makes the calling thread the sender of the replies, or returns `false` if a thread is already sending them. After
@@ -113,7 +113,7 @@ impl<R> Output<R> {
         {
             return Some(Err(failure.reason.clone()));
         }
-        if self.is_durable(number) { Some(Ok(())) } else { None }
+        if self.is_stored(number) { Some(Ok(())) } else { None }
     }
 }
 

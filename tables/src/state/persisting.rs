@@ -43,7 +43,7 @@ impl Instance {
     /// Stops the instance, because the write of a persisted state has failed. Returns the exit reason.
     pub(super) fn stop_after(&self, error: &TableError) -> ExitReason {
         let node = self.tables.node();
-        let reason = self.exclusion().map_or_else(|| exit_reason(error), |it| no_store(&it));
+        let reason = self.custody_error().map_or_else(|| exit_reason(error), |it| no_store(&it));
         if !matches!(error, TableError::Replaced) {
             tracing::warn!(target: LOG_TARGET, node = %node.name(), pid = %self.pid, %error,
                 "stopping an actor because the state that it passed to `persist` could not be stored");

@@ -9,6 +9,7 @@
 //!
 //! The caller of `save` gets the outcome from a future. A *persisted* write, which comes from `persist` or from a durable
 //! actor, has no such future. Instead, the *output gate* holds back the actor's later replies until the write is stored.
+//! Persisted writes are numbered from 1. A commit's `last_persist` is the number of its latest one, or 0 if it has none.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -115,7 +116,7 @@ impl State {
         let open = &mut self.writer.open;
         open.state = write;
         open.changes.extend(changes);
-        open.persisted = self.output.persisted();
+        open.last_persist = self.output.persisted();
     }
 
     /// Adds rows to the open commit. They belong to the persisted write that was added last.
@@ -333,6 +334,7 @@ impl Instance {
     async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
         let mut body = |tx: &mut Tx<'_>| self.apply_commit(tx, commit);
         if self.traits.is_durable && self.lacks_marker() {
+            // A *marker* is a record by which a keyed actor is started again to deliver its messages, even if nobody calls it.
             return Box::pin(self.commit_with_marker(permit, &mut body)).await;
         }
         self.commit_as_owner(permit, &mut body).await
@@ -341,7 +343,7 @@ impl Instance {
     /// The body of a commit's transaction. It may run several times.
     fn apply_commit(&self, tx: &mut Tx<'_>, commit: &Commit) -> Result<(), TableError> {
         // An earlier attempt may have been applied, and its messages must not be appended twice.
-        if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.persisted) {
+        if !commit.rows.is_empty() && self.record.is_repeat(tx, commit.last_persist) {
             return Ok(());
         }
 
@@ -398,14 +400,14 @@ impl Instance {
             if commit.state.is_some() {
                 self.report_failed_save(timing, error);
             }
-            if self.must_retry(commit.persisted, error) {
+            if self.must_retry(commit.last_persist, error) {
                 commit.is_in_doubt |= !error.is_retry_safe();
                 self.state.lock().writer.put_back(commit);
                 return retry_after(error);
             }
         }
 
-        self.finish_persists(commit.persisted, &outcome);
+        self.finish_persists(commit.last_persist, &outcome);
         if outcome.is_err() && commit.is_in_doubt {
             // An earlier attempt may have been applied, whatever this error says.
             outcome = Err(TableError::Forgotten);
@@ -417,27 +419,37 @@ impl Instance {
 
     /// Whether a failed commit must be tried again. A persisted write is retried after a temporary error, because it may
     /// contain the effects of casts, whose senders cannot learn of its loss.
-    fn must_retry(&self, persisted: u64, error: &TableError) -> bool {
+    fn must_retry(&self, last_persist: u64, error: &TableError) -> bool {
         let is_temporary =
             is_outage(error) || matches!(error, TableError::Contended | TableError::Database(_));
         if !is_temporary {
             return false;
         }
 
-        let has_persisted_state = !self.state.lock().output.is_durable(persisted);
-        has_persisted_state && !self.tables.node().is_closing() && self.exclusion().is_none()
+        if !self.has_pending_persist(last_persist) {
+            return false;
+        }
+
+        // Retries must not delay a shutdown. They also end if this node loses *custody*, the right to own the saved state
+        // of the actor's type, for example because it is cut off from most of the type's hosts.
+        !self.tables.node().is_closing() && self.custody_error().is_none()
+    }
+
+    /// Whether the commit with this `last_persist` contains a persisted write that the output gate still waits for.
+    fn has_pending_persist(&self, last_persist: u64) -> bool {
+        !self.state.lock().output.is_stored(last_persist)
     }
 
     /// Tells the output gate the outcome of a write. If a persisted state is lost, all later writes are given up too.
-    fn finish_persists(&self, persisted: u64, outcome: &Result<(), TableError>) {
-        if self.state.lock().output.is_durable(persisted) {
+    fn finish_persists(&self, last_persist: u64, outcome: &Result<(), TableError>) {
+        if !self.has_pending_persist(last_persist) {
             return;
         }
 
         match outcome {
             Ok(()) => {
                 let mut state = self.state.lock();
-                state.output.on_written(persisted);
+                state.output.on_written(last_persist);
                 state.writer.tried_casts = Casts::default();
             }
             Err(error) => {
