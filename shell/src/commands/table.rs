@@ -126,7 +126,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later durable::list: "durable list" "[NODE] [sort COLUMN] [filter TEXT] [limit N]" "lists the first stored message from each sender to each receiver; counts and sorts the first 1000 matches, or N; try `filter failing`";
     later durable::retry: "durable retry" "ID [NODE]" "has a listed message attempted again within 5 s; returns false if it is gone; NODE is any node that has the store";
     later durable::discard: "durable discard" "ID [NODE]" "deletes a listed message, without undoing its sender's changes; returns false if it is gone";
-    later durable::force_discard: "durable force-discard" "ID [NODE]" "deletes a message whose receiver cannot confirm a discard; the message may have taken effect, and the receiver may restart";
+    later durable::force_discard: "durable force-discard" "ID [NODE]" "deletes a message whose receiver cannot confirm a discard; the receiver may restart, and a message for another store or from before the switch may still take effect";
     later durable::switch: "durable switch" "[NODE]" "converts a store of release 0.1.4, so that messages and request IDs are rows; that release can never use the store again";
     later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and request IDs as rows";
 

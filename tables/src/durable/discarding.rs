@@ -2,10 +2,13 @@
 //! message, and because a commit fails as a whole if a row that it takes is gone.
 //!
 //! If the receiver does not run, the row is taken directly. That is exact unless a copy of the message has left its row.
+//! The store cannot tell whether the receiver runs, because a record keeps its owner after the instance has exited.
 //!
 //! Invariant: a message whose discard has returned `true` never takes effect.
 
 use std::sync::Arc;
+
+use tokio::sync::Semaphore;
 
 use super::DurableError;
 use super::control::cause;
@@ -26,11 +29,20 @@ use crate::service::Tables;
 use crate::state::custody::hosts_of;
 use crate::state::instance::Instance;
 
+/// The most discards that a node runs at once; further ones wait. Each holds up its receiver for a commit and a read, and may
+/// count towards a host's limit on controls.
+const DISCARDS_MAX: usize = 4;
+
+struct DiscardPermits(Semaphore);
+
 /// The operator's side.
 impl Tables {
     /// Returns `false` if the message was handled or discarded before.
     pub(super) async fn discard_message(&self, message: &Delivery) -> Result<bool, DurableError> {
         let node = self.node();
+        let permits = node.extension(|| DiscardPermits(Semaphore::new(DISCARDS_MAX)));
+        let _permit = permits.0.acquire().await;
+
         let receiver = Channel::of(&message.key).receiver();
         let hosts = hosts_of(node, &receiver);
         if message.row.actor.is_empty() {

@@ -68,24 +68,29 @@ impl Undelivered {
     /// Deletes the message, without undoing the sender's changes. Returns `false` if it has been handled or discarded.
     ///
     /// After `true`, the message never takes effect, so you can send a substitute. The receiver decides this between two messages.
-    /// If no connected node hosts it, or it cannot start, the message is deleted directly; an instance that handles the message
-    /// nevertheless fails to commit, and restarts.
+    /// A node runs four discards at once, and further ones wait.
+    ///
+    /// If no connected node hosts the receiver, or it cannot start, the message is deleted directly. An instance that starts at that
+    /// moment, or runs beyond a partition, may be handling the message. It then fails to commit, and exits: its uncommitted calls
+    /// fail, and its uncommitted casts become [dead letters](Node::dead_letters) on its node. No other durable send is lost.
     ///
     /// In the format `Embedded`, an attempt may have succeeded unnoticed, or may still succeed, so check the receiver first.
     ///
     /// # Errors
-    /// `DiscardUnconfirmed` if the receiver runs but does not answer. Also if it does not run, and either has another store, or the
-    /// message was sent before the switch to rows. Otherwise those of [`retry`](Self::retry).
+    /// `DiscardUnconfirmed` if the receiver does not answer, as in a crash loop. Also if it does not run, and either has another
+    /// store, or the message was sent before the switch to rows. Otherwise those of [`retry`](Self::retry).
     /// After an error, the message may have been discarded.
     pub async fn discard(&self) -> Result<bool, DurableError> {
         self.repair(Repair::Discard).await
     }
 
     /// Deletes the message without asking its receiver. Use this if [`discard`](Self::discard) keeps failing, because the receiver
-    /// hangs or is gone for good. Returns `false` if the message is gone already.
+    /// hangs, keeps crashing or is gone for good. Returns `false` if the message is gone already.
     ///
-    /// The message may have taken effect, or may still do so. A receiver that is just handling it may restart, and lose the casts and
-    /// calls of that commit.
+    /// After `true`, the message never takes effect, provided that it was sent in the format `Rows` to a receiver with the same store.
+    /// Any other message may have taken effect, or may still do so.
+    ///
+    /// A receiver that is just handling the message may exit, and lose its uncommitted casts and calls.
     ///
     /// # Errors
     /// Those of [`retry`](Self::retry). The message may then have been discarded.

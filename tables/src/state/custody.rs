@@ -328,9 +328,13 @@ impl Inner {
     }
 }
 
-/// The hosts of an actor, on this node and the connected ones.
+/// The hosts of an actor, on this node and the connected ones. A singleton without a supervisor is its own host.
 pub(crate) fn hosts_of(node: &Node, actor: &StateKey) -> Vec<AnyPid> {
-    SavedType::of(actor).hosts(node)
+    let mut hosts = SavedType::of(actor).hosts(node);
+    if actor.kind.is_empty() && hosts.is_empty() {
+        hosts.extend(registry_of(node).and_then(|registry| registry.owner(node, &actor.key)));
+    }
+    hosts
 }
 
 fn presence(node: &Node, host: &starlings_runtime::NodeId) -> Presence {

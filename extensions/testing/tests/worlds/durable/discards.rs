@@ -1,4 +1,4 @@
-//! A discard that races the receiver costs no other message.
+//! A discard that races a reachable receiver costs no other message.
 
 use super::*;
 
@@ -57,5 +57,73 @@ fn a_node_without_the_actor_type_lets_the_receiver_decide_too() {
         let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
         race(world, &node, &operator, account(&node, "k")).await?;
         race(world, &node, &operator, treasury(&node)).await
+    });
+}
+
+#[test]
+fn a_receiver_without_a_supervisor_decides_too() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        node.spawn::<Account>(0).cluster_name("solo").await?;
+        race(world, &node, &node, node.names().get("solo")).await
+    });
+}
+
+#[test]
+fn concurrent_discards_do_not_overload_the_host() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
+        outside(&node).has_bug.store(true, SeqCst);
+        for sender in 0..40 {
+            account(&node, sender).tell(treasury(&node), 13, 1).await?;
+        }
+
+        let mut discards = Vec::new();
+        for message in operator.tables().waiting_messages(40, |_| true).await? {
+            discards.push(world.spawn(async move { message.discard().await }));
+        }
+        assert_eq!(discards.len(), 40);
+        for discard in discards {
+            assert!(discard.await??);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn casts_that_a_discard_costs_beyond_a_partition_are_dead_letters() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
+        world.partition(&[&operator], &[&node]);
+        sleep(secs(60)).await;
+
+        let (to, dead_letters) = (account(&node, "k"), node.dead_letters());
+        let mut balance = to.balance().await?;
+        for delay in 0..16 {
+            outside(&node).has_bug.store(true, SeqCst);
+            account(&node, "sender").tell(to.clone(), 13, 1).await?;
+            sleep(secs(1)).await;
+            let message = node.undelivered::<Account>("accounts", 1).await?.remove(0);
+            let listed = operator.tables().waiting_messages(1, |_| true).await?.remove(0);
+
+            outside(&node).has_bug.store(false, SeqCst);
+            let retry = world.spawn(async move { message.retry().await });
+            let discard = world.spawn(async move {
+                sleep(ms(delay)).await;
+                listed.discard().await
+            });
+            for _ in 0..40 {
+                to.tip()?;
+                balance += 1;
+                sleep(ms(1)).await;
+            }
+            retry.await??;
+            discard.await??;
+            sleep(secs(7)).await;
+        }
+
+        let lost = usize::try_from(balance - to.balance().await?)?;
+        assert!(lost > 0, "no discard has raced a commit");
+        assert_eq!(dead_letters.len(), lost);
+        Ok(())
     });
 }
