@@ -40,6 +40,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 use crate::routing::first::first;
+use crate::supervisor::is_supervisor;
 
 const LOG_TARGET: &str = "starlings_runtime::node::leaving";
 
@@ -101,7 +102,7 @@ impl Node {
     }
 
     /// Whether an actor is a singleton under a local supervisor, and has a standby on a node that is not leaving.
-    pub(super) fn has_standby(&self, cell: &dyn AnyCell) -> bool {
+    fn has_standby(&self, cell: &dyn AnyCell) -> bool {
         let core = cell.core();
         let is_local_child = core.is_supervised() && core.parent().is_some_and(AnyPid::is_local);
         if !is_local_child {
@@ -239,7 +240,8 @@ impl Node {
         let is_affected = |cell: &Arc<dyn AnyCell>| {
             let is_keyed =
                 cell.core().handoff().is_some_and(|handoff| handoff.recipient().kind.is_some());
-            is_keyed || cell.core().has_joined_group()
+            // A supervisor joins groups only to offer itself as the host of a singleton.
+            is_keyed || (cell.core().has_joined_group() && !is_supervisor(cell.core()))
         };
         if !self.nodes().is_empty() && actors.iter().any(is_affected) {
             first(self.until_program_is_quiet(), self.until_remote_message(&actors)).await;

@@ -31,13 +31,10 @@ impl Node {
             pending::<()>().await;
         };
         let finish = async {
-            // The singletons that have a standby take their casts with them.
-            let mut staying = self.program_actors();
-            staying.retain(|cell| !self.has_standby(&**cell));
             let watch = Watch::new(Scope::Node);
-            watch.add(&staying);
-
+            watch.add(&self.program_actors());
             accepted_work.await;
+
             if self.0.has_routed_actors.load(Ordering::Relaxed) {
                 self.hold_remote_casts().await;
                 if watch.has_remote_senders() {
