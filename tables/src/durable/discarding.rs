@@ -18,7 +18,7 @@ use super::inbox::Delivery;
 use super::relay::Relay;
 use super::route::Route;
 use super::stored::{
-    Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, delete, take,
+    Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, delete, millis, take,
 };
 use super::submit::StateChange;
 use super::waking::{address_of, is_lasting};
@@ -43,11 +43,17 @@ impl Tables {
         let permits = node.extension(|| DiscardPermits(Semaphore::new(DISCARDS_MAX)));
         let _permit = permits.0.acquire().await;
 
-        let receiver = Channel::of(&message.key).receiver();
-        let hosts = hosts_of(node, &receiver);
         if message.row.actor.is_empty() {
             return self.discard_directly(message, "the stored message is damaged").await;
         }
+
+        // An instance that starts from now on leaves the message alone, and any that runs already is asked below.
+        let mut postponed = message.row.clone();
+        postponed.postpone_for_discard(millis(node.platform().wall_clock()));
+        self.change_rows(&[postponed.update(message.key.clone())]).await?;
+
+        let receiver = Channel::of(&message.key).receiver();
+        let hosts = hosts_of(node, &receiver);
         if hosts.is_empty() {
             return self.discard_directly(message, "no connected node hosts the receiver").await;
         }

@@ -70,16 +70,16 @@ impl Undelivered {
     /// After `true`, the message never takes effect, so you can send a substitute. The receiver decides this between two messages.
     /// A node runs four discards at once, and further ones wait.
     ///
-    /// If no connected node hosts the receiver, or it cannot start, the message is deleted directly. An instance that starts at that
-    /// moment, or runs beyond a partition, may be handling the message. It then fails to commit, and exits: its uncommitted calls
-    /// fail, and its uncommitted casts become [dead letters](Node::dead_letters) on its node. No other durable send is lost.
+    /// If no connected node hosts the receiver, or it cannot start, the message is deleted directly. If an instance beyond a
+    /// partition is slow to commit it, that instance exits as if it had been replaced: its uncommitted calls fail, and its
+    /// uncommitted casts become [dead letters](Node::dead_letters) on its node. No other durable send is lost.
     ///
     /// In the format `Embedded`, an attempt may have succeeded unnoticed, or may still succeed, so check the receiver first.
     ///
     /// # Errors
     /// `DiscardUnconfirmed` if the receiver does not answer, as in a crash loop. Also if it does not run, and either has another
     /// store, or the message was sent before the switch to rows. Otherwise those of [`retry`](Self::retry).
-    /// After an error, the message may have been discarded.
+    /// After an error, the message may have been discarded, or its next attempt delayed.
     pub async fn discard(&self) -> Result<bool, DurableError> {
         self.repair(Repair::Discard).await
     }

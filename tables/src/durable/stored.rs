@@ -133,6 +133,16 @@ impl MessageRow {
         wait == 0 || wait > millis(RetryPolicy::REDELIVER.max)
     }
 
+    /// Delays the next attempt by half of the longest pause. A longer delay would look due to a clock that is a little behind.
+    pub(super) fn postpone_for_discard(&mut self, now: u64) {
+        let failure = self.failure.get_or_insert_with(|| Failure {
+            error: "a discard has begun, but has not finished".to_owned(),
+            attempts: 0,
+            retry_at: 0,
+        });
+        failure.retry_at = now.saturating_add(millis(RetryPolicy::REDELIVER.max / 2));
+    }
+
     /// Returns the pause before the next attempt.
     pub(super) fn on_failed(&mut self, error: &str, now: u64) -> Duration {
         let attempts = self.failure.as_ref().map_or(0, |failure| failure.attempts);

@@ -90,7 +90,16 @@ fn concurrent_discards_do_not_overload_the_host() {
 }
 
 #[test]
-fn casts_that_a_discard_costs_beyond_a_partition_are_dead_letters() {
+fn a_discard_lets_a_prompt_commit_beyond_a_partition_finish() {
+    race_beyond_a_partition(false);
+}
+
+#[test]
+fn casts_that_a_forced_discard_costs_are_dead_letters() {
+    race_beyond_a_partition(true);
+}
+
+fn race_beyond_a_partition(is_forced: bool) {
     on_each(&[Store::Database], bank, async |world, node| {
         let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
         world.partition(&[&operator], &[&node]);
@@ -109,7 +118,7 @@ fn casts_that_a_discard_costs_beyond_a_partition_are_dead_letters() {
             let retry = world.spawn(async move { message.retry().await });
             let discard = world.spawn(async move {
                 sleep(ms(delay)).await;
-                listed.discard().await
+                if is_forced { listed.force_discard().await } else { listed.discard().await }
             });
             for _ in 0..40 {
                 to.tip()?;
@@ -122,8 +131,41 @@ fn casts_that_a_discard_costs_beyond_a_partition_are_dead_letters() {
         }
 
         let lost = usize::try_from(balance - to.balance().await?)?;
-        assert!(lost > 0, "no discard has raced a commit");
+        assert_eq!(lost > 0, is_forced, "{lost} casts were lost");
         assert_eq!(dead_letters.len(), lost);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_receiver_that_starts_during_a_discard_loses_no_cast() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
+        world.delay(&operator, &node, ms(1)..=ms(2));
+        for delay in 0..40 {
+            let name = format!("late {delay}");
+            let to = node.names().get::<Account>(&name);
+            account(&node, "sender").tell(to.clone(), 1, 1).await?;
+            let message = operator.tables().waiting_messages(1, |_| true).await?.remove(0);
+            let discard = world.spawn(async move {
+                sleep(ms(delay)).await;
+                message.discard().await
+            });
+
+            sleep(ms(20)).await;
+            Supervisor::one_for_one()
+                .child(spec::<Account>(0).cluster_name(&name))
+                .start(&node)
+                .await?;
+            for _ in 0..40 {
+                to.tip()?;
+                sleep(ms(1)).await;
+            }
+
+            let is_discarded = discard.await??;
+            assert_eq!(to.balance().await?, 40);
+            assert_eq!(to.notes().await?.is_empty(), is_discarded);
+        }
         Ok(())
     });
 }
