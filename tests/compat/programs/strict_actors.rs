@@ -40,6 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let waiting = tables.waiting_messages(10, |message| message.to == "absent/bob").await?;
     println!("{} {:?} {}", waiting[0].id, waiting[0].age, waiting[0].attempts);
     assert!(waiting[0].discard().await?);
+    assert!(!waiting[0].force_discard().await?);
     node.shutdown().await;
     Ok(())
 }

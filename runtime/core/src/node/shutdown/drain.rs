@@ -345,7 +345,7 @@ impl Node {
     }
 
     /// Waits until another node sends a message to one of these actors.
-    async fn until_remote_message(&self, actors: &Members) {
+    pub(super) async fn until_remote_message(&self, actors: &Members) {
         let watch = Watch::new(Scope::Node);
         watch.add(actors);
         while !watch.has_remote_senders() {

@@ -27,6 +27,8 @@ impl Node {
         // Steady casts into a pipeline would keep the work from ever ending.
         let hold_in_time = async {
             self.state_waiters().until_due(|| self.instant_of(Schedule::end_of_admission)).await;
+            // This wait also lets the drain see which singletons are in use, and must move now.
+            self.until_remote_message(&self.program_actors()).await;
             self.hold_remote_casts().await;
             pending::<()>().await;
         };

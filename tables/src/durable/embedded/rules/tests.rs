@@ -162,6 +162,8 @@ impl Model {
             | Request::Resume
             | Request::Remind { .. }
             | Request::Find { .. }
+            | Request::Discard { .. }
+            | Request::Skip { .. }
             | Request::Relay { .. } => unreachable!(),
         };
         (self.receiver.commit(instance) || self.flaw == Flaw::AnswerBeforeCommit)

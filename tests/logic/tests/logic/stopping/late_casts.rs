@@ -10,7 +10,7 @@ use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use tokio::time::sleep;
 
-use super::{Tally, draining};
+use super::{Tally, draining, time_of};
 
 struct Sink {
     tally: Arc<Tally>,
@@ -32,6 +32,9 @@ impl Sink {
             None => _ = self.tally.hops.fetch_add(1, SeqCst),
         }
     }
+
+    #[call]
+    fn ping(&self) {}
 
     async fn terminate(&mut self, _: &ExitReason) {
         sleep(ms(300)).await;
@@ -142,5 +145,27 @@ fn what_a_terminate_sends_to_a_linked_helper_is_handled() {
         node.shutdown().await;
         assert_eq!(tally.hops.load(SeqCst), 10);
         assert_eq!(tally.terminated.load(SeqCst), 1);
+    });
+}
+
+#[test]
+fn a_singleton_in_use_moves_although_another_actor_uses_up_the_drain() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(6))).await;
+        for node in [&a, &b] {
+            start(Receiver::Singleton, node, &Arc::default()).await;
+        }
+        a.spawn::<Sink>((Arc::default(), secs(3600), None)).await.unwrap().put().unwrap();
+
+        let sink = b.names().get::<Sink>("sink");
+        let use_sink = async {
+            for _ in 0..100 {
+                sink.put().unwrap();
+                let took = time_of(async { sink.ping().await.unwrap() }).await;
+                assert!(took < secs(1), "{took:?}");
+                sleep(ms(50)).await;
+            }
+        };
+        tokio::join!(use_sink, a.shutdown());
     });
 }
