@@ -2,6 +2,11 @@
 //!
 //! Links and monitors are together called *bonds*. One lock covers them and the exit, so a bond is either created before the
 //! exit, in which case its other side is notified, or refused after the exit.
+//!
+//! An actor's life has three parts:
+//! 1. It starts: `init` runs under a timeout, which [`start`] extends if the node itself has caused a delay.
+//! 2. It runs, and gains bonds and names through the methods in this file.
+//! 3. It exits, in the [`Stage`]s below. A parent may first *drain* it, which means giving it time to finish its messages.
 
 mod exit;
 mod exit_state;
@@ -83,7 +88,7 @@ struct Lifecycle {
 
     /// Whether the node has delayed `init`, because too many actors start at once. If so, the spawn's timeout restarts.
     start_wait: StartWait,
-    /// Set when a stopping parent has given this actor time to finish its work. It says whether that time was enough.
+    /// Whether the actor finished in time when its parent drained it. `None` until then.
     drained: Option<Drained>,
     /// What few actors need, such as callbacks for the exit. It reads as the default value, and is allocated by the first write.
     extras: LazyBox<Extras>,

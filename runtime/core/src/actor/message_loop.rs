@@ -93,7 +93,8 @@ pub(super) fn serve<'a, A: Actor>(
             }
         };
 
-        // The actor was asked to stop. If its whole node is stopping, its callers are told that they can retry elsewhere.
+        // The actor was asked to stop; a handler's error would have returned above.
+        // If its whole node is stopping, its callers are told that they can retry elsewhere.
         state.reject_calls_if_node_drains();
 
         if !state.cx().common.has_continuations() {

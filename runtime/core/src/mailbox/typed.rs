@@ -141,6 +141,7 @@ impl<M: Send + 'static> Mailbox<M> {
     }
 }
 
+/// The part of a mailbox that does not depend on the type of its messages. A `Mailbox<M>` dereferences to it.
 impl AnyMailbox {
     /// Stores the actor's waker. The first one stays valid, because only the actor's own task takes from the mailbox.
     #[inline]

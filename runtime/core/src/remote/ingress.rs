@@ -56,7 +56,7 @@ pub struct SessionIngress {
 impl SessionIngress {
     /// Dispatches an envelope of any kind.
     ///
-    /// - `fingerprint` describes a method's types on the sender, to detect incompatible builds.
+    /// - `fingerprint` is a hash of a method's types on the sender. The receiver checks it to detect an incompatible build.
     /// - `wakes` collects the callers whose replies have arrived, so that they are woken together.
     ///
     /// In a header, `to` and `from` are the serial numbers of actors, and `call` pairs a request with its reply.
@@ -182,7 +182,7 @@ impl SessionIngress {
             | Header::TracedFlagged { .. }
             | Header::Followed { .. } => {}
 
-            // A malformed envelope: this tag is valid only in front of a fingerprint, where it is parsed as part of that.
+            // The envelope announces a fingerprint, but has none.
             Header::Checked => {
                 let why = "received a message whose header announces a schema fingerprint that is missing";
                 return Err(ProtocolViolation(why.to_owned()));

@@ -4,7 +4,9 @@
 //! router *binds* to the current instance, which means that it remembers it and sends casts straight to it. While there is no
 //! instance, it queues the casts. A background task, the [driver](super::driver), then finds the next one and sends them in order.
 //!
-//! A sender's messages must stay in order across instances. So a cast is sent straight on only if it cannot overtake any.
+//! A message may find that its instance has just exited. It is then sent again, to the next instance: another node *returns* a
+//! cast to this router, and a caller *retries* its call. A sender's messages must stay in order all the same, so a new cast may
+//! overtake neither those nor the queue.
 
 mod call_state;
 mod cast_state;
@@ -104,12 +106,10 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // A call is normally retried if its instance exits before handling it. If this sender has an unanswered call, such a
-        // retry would arrive after this cast, so that call must fail with `NoProc` instead.
+        // If this sender has an unanswered call, a retry of it would arrive after this cast.
         self.forbid_retry_of_previous_call();
 
-        // If the actor has restarted or moved, this binds to its new instance, unless earlier casts are still on their way to
-        // the old one. Those will come back, and must be sent first.
+        // The router binds to a new instance only once no earlier cast can be returned by the old one.
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
             // No instance is known, or the driver is still sending earlier messages from the queue.
