@@ -163,7 +163,14 @@ impl dyn AnyCell {
             &signal,
             Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason)
         );
-        let is_left_to_shutdown = node.is_closing() && self.is_left_to_shutdown(node, &signal);
+        let stopped_by_shutdown = match &signal {
+            Signal::Exit { from, reason: ExitReason::Shutdown, linked: true }
+                if from.is_local() && node.is_closing() =>
+            {
+                Some(from.clone())
+            }
+            _ => None,
+        };
 
         // The closure does not run if the actor has exited, and the signal then stays here.
         let mut unhandled = Some(signal);
@@ -177,30 +184,22 @@ impl dyn AnyCell {
             (effect, None)
         });
 
-        match effect {
-            // To this actor's supervisor, a node that shuts down is the same as a lost one.
-            Ok(Effect::Ends(_)) if ends_with_node => core.kill(ExitReason::NoConnection),
-            Ok(Effect::Ends(_)) if is_left_to_shutdown => {}
-            Ok(effect) => self.act(node, effect),
-            Err(_) => {
-                if let Some(signal) = unhandled {
-                    self.bounce_after_exit(node, signal);
-                }
+        let Ok(effect) = effect else {
+            if let Some(signal) = unhandled {
+                self.bounce_after_exit(node, signal);
             }
-        }
-    }
-
-    /// Whether a signal only says that the node's shutdown has stopped a linked actor first. The link must not kill this actor
-    /// then, because the shutdown is going to stop it too, and lets it run `terminate`.
-    #[cold]
-    fn is_left_to_shutdown(&self, node: &Node, signal: &Signal) -> bool {
-        let Signal::Exit { from, reason: ExitReason::Shutdown, linked: true } = signal else {
-            return false;
+            return;
         };
 
-        let core = self.core();
-        let is_of_program = node.cell_of(core.pid()).is_some_and(|cell| !node.is_service(&cell));
-        is_of_program && from.is_local() && core.parent() != Some(from)
+        let is_fatal = matches!(effect, Effect::Ends(_));
+        if is_fatal && ends_with_node {
+            // To this actor's supervisor, a node that shuts down is the same as a lost one.
+            core.kill(ExitReason::NoConnection);
+        } else if is_fatal && let Some(from) = stopped_by_shutdown {
+            node.on_link_shut_down(core, &from);
+        } else {
+            self.act(node, effect);
+        }
     }
 
     /// Answers a signal as if the pid had never existed, but only after the actor has released everything that it held.

@@ -111,10 +111,13 @@ impl Node {
 
     /// Fails the unanswered calls to a lingering actor, and to the ancestors that are waiting for it.
     fn release_callers(&self, core: &Core) {
-        let parent_of = |core: &Core| self.cell_of(core.parent()?);
         core.release_callers();
-        let ancestors = std::iter::successors(parent_of(core), |cell| parent_of(cell.core()));
-        ancestors.take_while(|cell| cell.core().release_callers()).for_each(drop);
+        for ancestor in self.ancestors_of(core) {
+            let is_lingering = ancestor.core().release_callers();
+            if !is_lingering {
+                break;
+            }
+        }
     }
 
     /// Waits for a local or remote actor if it is exiting, for as long as its parent would.
@@ -164,9 +167,20 @@ impl Node {
     /// Whether the actor whose code is running has a local ancestor that is exiting, and for which `is_wanted` holds. That exit
     /// waits for this actor.
     pub(crate) fn has_exiting_ancestor(&self, is_wanted: &dyn Fn(&Core) -> bool) -> bool {
-        let current = current_actor().and_then(|serial| self.cell(serial));
-        let line = std::iter::successors(current, |cell| self.cell_of(cell.core().parent()?));
-        line.skip(1).any(|cell| cell.core().is_exiting() && is_wanted(cell.core()))
+        let Some(current) = current_actor().and_then(|serial| self.cell(serial)) else {
+            return false;
+        };
+        self.ancestors_of(current.core())
+            .any(|cell| cell.core().is_exiting() && is_wanted(cell.core()))
+    }
+
+    /// Lists an actor's parent, that actor's parent, and so on, for as long as they run on this node.
+    pub(crate) fn ancestors_of(
+        &self,
+        core: &Core,
+    ) -> impl Iterator<Item = Arc<dyn AnyCell>> + use<'_> {
+        let parent_of = move |core: &Core| self.cell_of(core.parent()?);
+        std::iter::successors(parent_of(core), move |cell| parent_of(cell.core()))
     }
 
     /// Undoes [`Node::adopt`], so that the parent's exit does not wait for this actor.
@@ -219,18 +233,15 @@ impl Node {
         serials: impl IntoIterator<Item = u64>,
         reason: &ExitReason,
     ) -> Vec<Arc<dyn AnyCell>> {
-        let children = serials.into_iter().filter_map(|serial| self.cell(serial));
         let exit = Signal::Exit { from: parent.clone(), reason: reason.clone(), linked: true };
-        let signalled = children.inspect(|child| {
-            // The link would kill a helper, but a shutdown lets every actor run `terminate`.
-            if *reason == ExitReason::Shutdown && self.is_closing() && self.is_helper(child) {
-                child.core().limit_stop(SHUTDOWN_GRACE);
-                child.stop(ExitReason::Shutdown);
-            } else {
-                child.on_signal(self, exit.clone());
+        let mut exiting = Vec::new();
+        for child in serials.into_iter().filter_map(|serial| self.cell(serial)) {
+            child.on_signal(self, exit.clone());
+            if child.core().is_exiting() {
+                exiting.push(child);
             }
-        });
-        signalled.filter(|child| child.core().is_exiting()).collect()
+        }
+        exiting
     }
 
     /// Whether an actor of the program has no supervisor, and is linked to a parent on this node.

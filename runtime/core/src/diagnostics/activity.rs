@@ -236,6 +236,14 @@ impl Activity {
         if self.is_terminating() { Some("terminate") } else { self.handler_name() }
     }
 
+    /// Identifies the current run of a handler or of `init`. Returns `None` if the actor is idle, or its loop has ended.
+    pub(crate) fn handler_id(&self) -> Option<u32> {
+        if self.is_terminating() || self.handler.load(Relaxed) == IDLE {
+            return None;
+        }
+        Some(self.drawn.load(Relaxed))
+    }
+
     /// How long the running handler has taken so far, if it is sampled.
     pub(crate) fn sampled_time(&self) -> Option<Duration> {
         self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)

@@ -140,7 +140,7 @@ impl Node {
         self.with_descendants(Vec::from_iter(self.cell_of(supervisor.pid())))
     }
 
-    fn with_descendants(&self, mut roots: Members) -> Members {
+    pub(crate) fn with_descendants(&self, mut roots: Members) -> Members {
         let below = Vec::from_iter(roots.iter().flat_map(|root| self.descendants(root.core())));
         roots.extend(below);
         roots

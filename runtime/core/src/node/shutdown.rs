@@ -3,6 +3,7 @@
 pub(crate) mod drain;
 mod dropped_runtime;
 mod late_casts;
+mod links;
 pub(crate) mod phases;
 pub(crate) mod request_streams;
 mod schedule;
@@ -124,13 +125,8 @@ impl Node {
     /// Whether an actor is the supervisor of the node's own services, or a descendant of it.
     pub(crate) fn is_service(&self, cell: &Arc<dyn AnyCell>) -> bool {
         let Some(system) = self.0.system.get() else { return false };
-        // A parent on another node may have the serial of an unrelated local actor.
-        let parent = |cell: &Arc<dyn AnyCell>| {
-            let pid = cell.core().parent().filter(|pid| pid.is_local())?;
-            self.cell(pid.serial())
-        };
-        let mut ancestors = std::iter::successors(Some(Arc::clone(cell)), parent);
-        ancestors.any(|cell| cell.core().pid() == system)
+        cell.core().pid() == system
+            || self.ancestors_of(cell.core()).any(|ancestor| ancestor.core().pid() == system)
     }
 
     async fn kill_all(&self, mut left: Vec<Arc<dyn AnyCell>>) {

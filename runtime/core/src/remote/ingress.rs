@@ -224,7 +224,7 @@ impl SessionIngress {
         time_left_ms: u32,
     ) {
         let cell = match self.node.cell(to) {
-            Some(cell) if self.node.accepts_calls(&cell) => cell,
+            Some(cell) if self.node.accepts_calls(&cell, &self.peer) => cell,
             Some(_) | None => return self.node.refuse_call(&self.peer, to, call),
         };
 

@@ -131,6 +131,13 @@ impl Node {
         })
     }
 
+    /// Whether a router holds casts for a key of this keyed actor type.
+    pub(crate) fn has_queued_casts_for_keys(&self, kind: &str) -> bool {
+        self.any_router(&|router| {
+            router.context.space.kind() == Some(kind) && router.deliverable() > 0
+        })
+    }
+
     /// Whether the router of a local name, a child or a group is delivering its queue to one of these local actors.
     pub(crate) fn is_routing_to(&self, is_wanted: &dyn Fn(u64) -> bool) -> bool {
         let Some(routing) = self.find_extension::<Routing>() else { return false };

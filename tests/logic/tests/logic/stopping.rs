@@ -3,6 +3,7 @@
 mod background;
 mod broadcasts;
 mod chains;
+mod last_hosts;
 mod late_casts;
 mod links;
 mod remote;

@@ -88,10 +88,12 @@ impl Node {
         self.0.progress.has_reached(Phase::Actors)
     }
 
-    /// Whether an actor accepts calls from other nodes.
-    pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    /// Whether an actor accepts calls from a peer. A peer that drains too is only finishing its accepted work, and two nodes
+    /// that refused each other would both wait until their deadlines.
+    pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>, from: &Peer) -> bool {
         !self.0.progress.has_reached(Phase::Refuse)
             || !self.is_draining()
+            || from.is_leaving.load(Ordering::Acquire)
             || self.is_exempt_from_drain(cell)
             || self.has_standby(&**cell)
     }

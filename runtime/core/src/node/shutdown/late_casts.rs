@@ -2,7 +2,8 @@
 //!
 //! - Casts through a `Ref` can wait for a successor. So the node asks its peers to *hold* them in their routers, and finishes
 //!   those that are in flight. It asks as late as possible, because its work may need such a cast.
-//! - A `terminate` may cast to an actor that stops later. That actor handles its queued messages before it stops.
+//! - A `terminate` may cast to an actor that stops later. That actor handles its queued messages before it stops. So do
+//!   keyed actors that have no other node to move to.
 //! - Other casts to a pid have nowhere else to go. They are counted as lost if their actor stops before it has handled them.
 
 use std::future::pending;
@@ -80,25 +81,53 @@ impl Node {
             .await;
         })
     }
+
+    /// Called before the last hosts of a keyed actor type stop. Waits until the casts to its keys have been handled, or the drain
+    /// time is over.
+    #[doc(hidden)]
+    pub async fn finish_casts_to_keys(&self, kind: &str) {
+        let members = || {
+            let mut instances = self.actors();
+            instances.retain(|cell| {
+                cell.core().handoff().is_some_and(|handoff| handoff.recipient().kind == Some(kind))
+            });
+            Some(self.with_descendants(instances))
+        };
+        let end = || self.instant_of(Schedule::end_of_work);
+
+        let finish = async {
+            loop {
+                self.until_quiet(Scope::Owner, &members, end()).await;
+                // A cast to another host may be returned, or may cause a cast to this one.
+                if self.has_remote_work() {
+                    self.finish_remote_work().await;
+                    self.until_quiet(Scope::Owner, &members, end()).await;
+                }
+
+                if !self.has_queued_casts_for_keys(kind) {
+                    return;
+                }
+                self.state_waiters().until(|| !self.has_queued_casts_for_keys(kind)).await;
+            }
+        };
+        first(finish, self.state_waiters().until_due(end)).await;
+    }
 }
 
 impl Peer {
-    /// Whether a shutdown waits for the running code, so that its casts must not be held. Such code handles work that a drain
-    /// follows, or belongs to one of this peer's supervision trees.
+    /// Whether a shutdown waits for the running code, so that its casts must not be held. Such code runs on a draining node,
+    /// handles work that a drain follows, or belongs to one of this peer's supervision trees.
     #[cold]
     pub(crate) fn is_waiting_for_sender(&self) -> bool {
         let Some(node) = self.owner() else { return false };
-        if WorkToken::current(self).is_some() {
+        if node.is_draining() || WorkToken::current(self).is_some() {
             return true;
         }
 
-        let mut actor = current_actor().and_then(|serial| node.cell(serial));
-        while let Some(parent) = actor.and_then(|cell| cell.core().parent().cloned()) {
-            if !parent.is_local() {
-                return parent.instance() == self.instance();
-            }
-            actor = node.cell(parent.serial());
-        }
-        false
+        let Some(sender) = current_actor().and_then(|serial| node.cell(serial)) else {
+            return false;
+        };
+        let root = node.ancestors_of(sender.core()).last().unwrap_or(sender);
+        root.core().parent().is_some_and(|parent| parent.instance() == self.instance())
     }
 }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use starlings::prelude::*;
-use starlings_fixtures::{ms, simulate, supervise};
-use tokio::time::sleep;
+use starlings::supervision::Shutdown;
+use starlings_fixtures::world::start;
+use starlings_fixtures::{ms, secs, simulate, supervise};
+use tokio::time::{sleep, timeout};
 
 use super::{Tally, draining};
 
@@ -21,6 +23,11 @@ impl Partner {
             cx.link(other);
         }
         Self { tally, is_slow: other.is_some() }
+    }
+
+    #[cast]
+    async fn hang(&self) {
+        std::future::pending::<()>().await;
     }
 
     async fn terminate(&mut self, _: &ExitReason) {
@@ -42,5 +49,27 @@ fn actors_that_are_linked_to_a_quicker_one_finish_their_terminate() {
 
         node.shutdown().await;
         assert_eq!(tally.terminated.load(SeqCst), 3);
+    });
+}
+
+#[test]
+fn a_link_ends_the_stuck_handlers_of_actors_that_have_no_shutdown_time() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let quick = node.spawn::<Partner>((Arc::default(), None)).await.unwrap();
+
+        let names = ["first", "second", "third"];
+        let mut tree = Supervisor::one_for_one();
+        for name in names {
+            let child = spec::<Partner>((Arc::default(), Some(quick.clone())));
+            tree = tree.child(child.id(name).name(name).shutdown(Shutdown::Infinity));
+        }
+        tree.start(&node).await.unwrap();
+        for name in names {
+            node.get::<Partner>(name).hang().unwrap();
+        }
+        sleep(ms(10)).await;
+
+        timeout(secs(6), node.shutdown()).await.unwrap();
     });
 }

@@ -1,0 +1,54 @@
+//! Links during a node's shutdown.
+//!
+//! The exit of an actor normally kills the actors that are linked to it. A shutdown lets every actor of the program run
+//! `terminate`, so the exits that it causes kill only those that are stuck in a handler.
+
+use std::sync::Arc;
+
+use super::SHUTDOWN_GRACE;
+use crate::actor::cell::AnyCell;
+use crate::actor::lifecycle::Core;
+use crate::node::Node;
+use crate::pid::AnyPid;
+use crate::proto::links::Effect;
+use crate::reason::ExitReason;
+
+impl Node {
+    /// Called instead of a kill, when the shutdown has stopped `from`, a local actor to which `linked` has a link.
+    #[cold]
+    pub(crate) fn on_link_shut_down(&self, linked: &Core, from: &AnyPid) {
+        let Some(cell) = self.cell_of(linked.pid()) else {
+            return linked.kill(ExitReason::Shutdown);
+        };
+
+        let is_child = linked.parent() == Some(from);
+        let has_lost_supervisor = is_child && linked.is_supervised();
+        if has_lost_supervisor || self.is_service(&cell) {
+            return cell.act(self, Effect::Ends(ExitReason::Shutdown));
+        }
+
+        // A child stops after its parent. Any other actor is stopped by the node or by its supervisor.
+        if is_child {
+            linked.limit_stop(SHUTDOWN_GRACE);
+            cell.stop(ExitReason::Shutdown);
+        }
+
+        let node = self.clone();
+        self.run(async move { node.kill_if_stuck(cell).await });
+    }
+
+    /// A program may rely on the link to end a handler that never returns, in an actor with no limit on its shutdown time.
+    async fn kill_if_stuck(&self, cell: Arc<dyn AnyCell>) {
+        let running_handler = || cell.activity()?.handler_id();
+        let mut exited = cell.core().when_exited();
+        loop {
+            let before = running_handler();
+            if self.timeout(SHUTDOWN_GRACE, &mut exited).await.is_some() {
+                return;
+            }
+            if before.is_some() && running_handler() == before {
+                return cell.act(self, Effect::Ends(ExitReason::Shutdown));
+            }
+        }
+    }
+}
