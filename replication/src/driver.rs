@@ -6,11 +6,12 @@
 //! 2. It performs the resulting events while it still has the lock, so that subscribers see them in order.
 //! 3. It releases the lock, and sends the resulting batches of messages to the peers.
 //!
-//! Each service also has an actor, its *server*, which does the machine's background work. Above all, the server replicates
-//! the changes that commands have made, so they leave in order, and the program does not wait for that. The machine is not part
-//! of the server's state, so it survives if the server crashes.
+//! A command usually just records its change, and sends nothing. Each service has an actor, its *server*, which the command
+//! wakes. The server goes through the same three steps, and the machine then outputs the recorded changes for the peers. So the
+//! program never waits for replication. The machine is not part of the server's state, and survives if the server crashes.
 
 mod effects;
+mod exits;
 mod phase;
 mod runs;
 mod service;
@@ -22,15 +23,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::Platform;
-use starlings_runtime::{AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance};
+use starlings_runtime::{CallError, ChildSpec, Node, NodeId, NodeInstance};
 use tokio::time::Instant;
 
 use crate::proto::{Input, Machine, Output};
 use crate::server::{self, Address};
 use crate::services::Services;
 pub use effects::Effects;
+use exits::Followed;
 use phase::{AtomicPhase, Phase};
 use runs::Runs;
 use service::LastAnswers;
@@ -82,20 +83,6 @@ pub struct Driver<M: Machine, S: Effects<M>> {
 impl<M: Machine, S: Effects<M>> fmt::Debug for Driver<M, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Driver").field("name", &self.name).finish_non_exhaustive()
-    }
-}
-
-/// A set of local actors, by their serial numbers.
-#[derive(Debug, Default)]
-struct Followed(Mutex<OrdSet<u64>>);
-
-impl Followed {
-    fn insert(&self, serial: u64) -> bool {
-        self.0.lock().insert(serial)
-    }
-
-    fn remove(&self, serial: u64) {
-        self.0.lock().remove(&serial);
     }
 }
 
@@ -229,31 +216,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// a few seconds.
     pub async fn met(&self) {
         let services = Services::of(&self.node);
-        // The nodes first tell each other which services they run, and then exchange the data of those services.
+
+        // The nodes first tell each other which services they run.
         services.known().await;
+        // They then exchange the data of those services.
         services.met().await;
-    }
-
-    /// Passes the exit of a local actor to the machine when it happens, before any other actor learns of it.
-    pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
-        let is_new = self.followed.insert(pid.serial());
-        if !is_new {
-            return;
-        }
-
-        // The actor may outlive the service, so it holds only weak references to the driver.
-        let driver = Arc::downgrade(self);
-        let is_service_gone = move || driver.strong_count() == 0;
-
-        let driver = Arc::downgrade(self);
-        let exited = pid.clone();
-        let on_exit = move || {
-            if let Some(driver) = driver.upgrade() {
-                driver.followed.remove(exited.serial());
-                driver.handle(Input::Ended(&exited));
-            }
-        };
-        self.node.at_end_unless(pid, is_service_gone, on_exit);
     }
 }
 
@@ -363,7 +330,8 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         let mut machine = self.machine.lock();
         machine.handle(self.now(), send_failed, &mut outbox);
 
-        // Nothing is sent in response to a failure. That could fail too, and lead back here without end.
+        // Sending more now could fail too, and lead back here without end. The protocols tolerate lost messages, so the
+        // batches are dropped.
         let _unsent = self.perform(&mut machine, outbox);
         drop(machine);
 

@@ -40,13 +40,15 @@ pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
 /// A spawn that has not started yet. Set its options, then await it, or call [`Spawn::start`].
 ///
-/// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from the
-/// child. With [`Spawn::request`], only messages that `init` sends can arrive before the pid. On failure there is no
-/// child, no link, no monitor and no `Down`. Modelled on `erlang:spawn_request/5`.
+/// A spawn that fails leaves nothing behind: no child, no link, no monitor and no `Down`. Modelled on `erlang:spawn_request/5`.
 ///
-/// If the spawn is awaited in the runtime of the node on which the actor starts, the first part of `init` runs in the
-/// awaiting task. If one task awaits several spawns concurrently, they therefore begin one after the other.
-/// Until it first waits, `init` then also sees that task's task-local values.
+/// # Order of events
+/// A handler that awaits a spawn has the child's pid before its actor handles any message or signal from that child.
+///
+/// # Where `init` runs
+/// To save a task switch, a local actor's `init` begins in the task that awaits the spawn, if that task is on the node's runtime.
+/// It moves to its own task when it first waits. Until then it sees the caller's task-local values, and the caller does nothing
+/// else, such as starting another spawn.
 #[must_use = "a spawn does nothing until it is awaited"]
 pub struct Spawn<A: Actor> {
     /// The node that requests the spawn.
@@ -139,7 +141,7 @@ impl<A: Actor> Spawn<A> {
 
     /// Sets how long `init` may take before the spawn fails with `Timeout`.
     ///
-    /// Unlike the default timeout, this one holds even if `init` blocks its thread, because it gives `init` a task of its own.
+    /// With this option, `init` runs in its own task from the start, so the spawn times out even if `init` blocks its thread.
     ///
     /// Before the spawn fails, it waits up to 250 ms for the child's name to be freed. A child that blocks its thread for
     /// longer keeps the name until the thread continues.
@@ -165,7 +167,8 @@ impl<A: Actor> Spawn<A> {
     /// Modelled on `erlang:spawn_request/5` and `erlang:spawn_request_abandon/1`.
     pub fn request<B: Actor>(self, cx: &Cx<B>) -> TaskRef {
         let mut spawn = self.from(cx);
-        // `init` must not run in this task, because the exit of this actor waits for its tasks.
+        // The spawn is awaited in a background task of the parent, and an actor cannot exit before its tasks have ended. If
+        // `init` began in that task and blocked its thread, it would hold up the parent's exit.
         spawn.options.init_in_own_task = true;
 
         cx.task_of_spawn(|request| {

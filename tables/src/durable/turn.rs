@@ -115,8 +115,8 @@ impl Turn {
             return Err(CallError::BadMessage(why));
         }
 
-        // The writer skips a turn that has nothing to store. It makes an exception for a reminder whose handler has effects:
-        // the reminder must be stored as done, or it would fire again and repeat them.
+        // If a reminder has caused this turn, it must be stored as done even if the turn has only effects. Otherwise it would
+        // fire again and repeat them.
         staged.has_effects = !self.effects.actions.is_empty();
 
         if staged.clears_state {

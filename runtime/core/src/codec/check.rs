@@ -3,7 +3,7 @@
 
 use super::{put_varint, take_varint};
 
-/// The first byte of an envelope that begins with a check: the variant index of `Header::Checked`.
+/// The first byte of an envelope that begins with a check: the variant index of `Header::Fingerprint`.
 const CHECKED: u8 = 27;
 
 /// The hashes over all fields of a method's types: 8 bytes for the fixed arguments and the reply, then 8 for each

@@ -3,6 +3,8 @@
 //! The transport opens a session through [`Ingress`], and then delivers the peer's envelopes to the resulting [`SessionIngress`].
 //! An envelope is a header and a payload. `on_header` dispatches on the header: casts and calls go to an actor's mailbox, replies
 //! go to the waiting caller, and the other kinds go to the modules that implement them.
+//!
+//! An envelope may begin with *prefixes*, such as a trace context. They have been removed by the time it reaches this file.
 
 mod answers;
 mod opening;
@@ -96,7 +98,7 @@ impl SessionIngress {
             Header::Returned { back: return_address, method } => {
                 self.on_returned(return_address, method, payload);
             }
-            // The peer wants to know that no more of its casts will be returned.
+            // The answer to a flush follows all returned casts, so the peer knows that its other casts have been delivered.
             Header::Flush { call } => self.on_flush(call),
 
             // Answers to this node's calls.
@@ -136,13 +138,14 @@ impl SessionIngress {
             }
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
 
-            // The peer is stopping an actor of this node and is short of time, so that actor must not wait for its children.
+            // A stopping actor normally waits for its children's work. The peer tells it that there is no time left for that.
             Header::SkipChildren { to } => self.on_skip_children(to),
 
             // A child on the peer was asked to stop, so its supervisor on this node must not restart it.
             Header::Drained { from, to } => self.on_drained(from, to),
 
-            // Whether a supervisor will start an actor for a name or a group. If so, messages to that address wait for it.
+            // Messages to a name or a group wait while a supervisor restarts its actor. So the nodes tell each other which
+            // names and groups have a supervisor.
             Header::ChildName { name, change } => self.on_child_name(name, change),
             Header::ChildRemoved { name } => self.on_child_removed(&name),
             Header::IsGroupSupervised { call, group } => self.on_is_group_supervised(&group, call),
@@ -176,14 +179,14 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // Unreachable: these only add context to the next header, and `Batch` has removed them.
+            // Prefixes share the type `Header`, but are not messages.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
             | Header::Followed { .. } => {}
 
-            // The envelope announces a fingerprint, but has none.
-            Header::Checked => {
+            // This prefix is still here only if it is malformed.
+            Header::Fingerprint => {
                 let why = "received a message whose header announces a schema fingerprint that is missing";
                 return Err(ProtocolViolation(why.to_owned()));
             }

@@ -4,9 +4,9 @@
 //! router *binds* to the current instance, which means that it remembers it and sends casts straight to it. While there is no
 //! instance, it queues the casts. A background task, the [driver](super::driver), then finds the next one and sends them in order.
 //!
-//! A message may find that its instance has just exited. It is then sent again, to the next instance: another node *returns* a
-//! cast to this router, and a caller *retries* its call. A sender's messages must stay in order all the same, so a new cast may
-//! overtake neither those nor the queue.
+//! A cast to another node may find that its instance has just exited. That node then *returns* the cast, and the router queues
+//! it for the next instance. To keep each sender's casts in order, the router binds to that next instance only when all casts to
+//! the old one have been delivered or returned, and it sends directly again only when the queue is empty.
 
 mod call_state;
 mod cast_state;
@@ -32,7 +32,6 @@ use super::pool::Pool;
 use crate::diagnostics::problems::Loss;
 use crate::error::CastError;
 use crate::message::erased::AnyMessage;
-use crate::remote::carrier::LaneKey;
 
 /// Sends the messages of all local senders to one address.
 pub(crate) struct Router {
@@ -106,10 +105,10 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // If this sender has an unanswered call, a retry of it would arrive after this cast.
+        // A call is normally sent again if its instance has exited. If this sender has such a call under way, the retry would
+        // arrive after this cast, so that call must fail with `NoProc` instead.
         self.forbid_retry_of_previous_call();
 
-        // The router binds to a new instance only once no earlier cast can be returned by the old one.
         let route = self.lock_and_rebind();
         let Some(binding) = route.binding_unless_queueing().cloned() else {
             // No instance is known, or the driver is still sending earlier messages from the queue.
@@ -120,14 +119,8 @@ impl Router {
             return Err(Unsent::Unavailable);
         }
 
-        // Each sender keeps to one lane, an ordered stream within the connection to another node.
-        let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
-
-        // This cast is sent directly, so it has spent no time in the router's queue.
-        let queued_since = None;
-
-        // The route stays locked while a remote cast is sent, so that nobody rebinds before the cast is recorded as on its way.
-        let sent = self.send_and_unlock(route, &binding.instance, message, lane, queued_since);
+        // The send takes over the lock, so that the router cannot change instances before it knows of this cast.
+        let sent = self.send_new_cast(route, &binding.instance, message);
         if matches!(sent, Err(Unsent::Unavailable)) {
             // The instance is exiting or unreachable, so the cast waits for the next one.
             self.unbind(binding.instance.pid());

@@ -69,7 +69,7 @@ impl SessionIngress {
             | Header::Resume { .. }
             | Header::Drained { .. }
             | Header::Leaving
-            | Header::Checked
+            | Header::Fingerprint
             | Header::RoutedCast { .. }
             | Header::Returned { .. }
             | Header::Flush { .. }
