@@ -137,25 +137,27 @@ fn race_beyond_a_partition(is_forced: bool) {
     });
 }
 
+/// The operator is far from the store, so the receiver can start while a direct deletion is on its way. The receiver's host has
+/// no replica either, so the deletion can arrive between the read of the message and its commit.
 #[test]
 fn a_receiver_that_starts_during_a_discard_loses_no_cast() {
-    on_each(&[Store::Database], bank, async |world, node| {
-        let [operator] = start_with(world, ["b"], Store::Database, Vec::new).await?;
-        world.delay(&operator, &node, ms(1)..=ms(2));
-        for delay in 0..40 {
-            let name = format!("late {delay}");
-            let to = node.names().get::<Account>(&name);
-            account(&node, "sender").tell(to.clone(), 1, 1).await?;
-            let message = operator.tables().waiting_messages(1, |_| true).await?.remove(0);
-            let discard = world.spawn(async move {
-                sleep(ms(delay)).await;
-                message.discard().await
-            });
+    on_each(&[Store::File], bank, async |world, voter| {
+        let [operator, host] = start_with(world, ["b", "c"], Store::File, Vec::new).await?;
+        world.delay(&operator, &voter, ms(50)..=ms(50));
+        world.delay(&host, &voter, ms(10)..=ms(10));
 
-            sleep(ms(20)).await;
+        let mut outcomes = Vec::new();
+        for delay in (100..300).step_by(10) {
+            let name = format!("late {delay}");
+            let to = host.names().get::<Account>(&name);
+            account(&voter, "sender").tell(to.clone(), 1, 1).await?;
+            let message = operator.tables().waiting_messages(1, |_| true).await?.remove(0);
+            let discard = world.spawn(async move { message.discard().await });
+
+            sleep(ms(delay)).await;
             Supervisor::one_for_one()
                 .child(spec::<Account>(0).cluster_name(&name))
-                .start(&node)
+                .start(&host)
                 .await?;
             for _ in 0..40 {
                 to.tip()?;
@@ -165,7 +167,9 @@ fn a_receiver_that_starts_during_a_discard_loses_no_cast() {
             let is_discarded = discard.await??;
             assert_eq!(to.balance().await?, 40);
             assert_eq!(to.notes().await?.is_empty(), is_discarded);
+            outcomes.push(is_discarded);
         }
+        assert!(outcomes.contains(&true) && outcomes.contains(&false), "no start raced a discard");
         Ok(())
     });
 }
