@@ -79,7 +79,8 @@ impl Undelivered {
     /// # Errors
     /// `DiscardUnconfirmed` if the receiver does not answer, as in a crash loop. Also if it does not run, and either has another
     /// store, or the message was sent before the switch to rows. Otherwise those of [`retry`](Self::retry).
-    /// After an error, the message may have been discarded, or its next attempt delayed.
+    /// After an error, or if the future is dropped, the message may have been discarded, or its next attempt delayed by 30 s.
+    /// If a second discard then returns `false`, check the receiver to learn whether the message was handled.
     pub async fn discard(&self) -> Result<bool, DurableError> {
         self.repair(Repair::Discard).await
     }
