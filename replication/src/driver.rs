@@ -12,6 +12,7 @@
 
 mod effects;
 mod exits;
+mod outputs;
 mod phase;
 mod runs;
 mod service;
@@ -24,10 +25,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_runtime::service::Platform;
-use starlings_runtime::{CallError, ChildSpec, Node, NodeId, NodeInstance};
+use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
 use tokio::time::Instant;
 
-use crate::proto::{Input, Machine, Output};
+use crate::proto::{Machine, Output};
 use crate::server::{self, Address};
 use crate::services::Services;
 pub use effects::Effects;
@@ -37,12 +38,6 @@ use runs::Runs;
 use service::LastAnswers;
 pub use service::Service;
 use unprocessed::Reported;
-
-/// A batch of encoded messages that waits for the machine's lock to be released.
-struct OutgoingBatch {
-    to: Vec<NodeInstance>,
-    bytes: Bytes,
-}
 
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -224,7 +219,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 }
 
-/// Changing the machine.
+/// Changing the machine. An operation of the program uses `command`, and the service's own work uses `apply`.
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Changes the machine, whether or not the service is running, and then wakes the server to replicate the change.
     ///
@@ -264,6 +259,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
         let old_deadline = machine.deadline().unwrap_or(Duration::MAX);
         let result = act(&mut machine);
+        // The effects see every change, even one without outputs.
         self.effects.on_handled(&self.node, &mut machine);
         let new_deadline = machine.deadline().unwrap_or(Duration::MAX);
         drop(machine);
@@ -287,55 +283,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.send(batches);
         self.wake_waiters();
         result
-    }
-
-    /// Performs the outputs that need the lock, and returns the batches to send once it is released.
-    fn perform(&self, machine: &mut M, outbox: Vec<Output<M::Event>>) -> Vec<OutgoingBatch> {
-        let mut batches = Vec::new();
-        for output in outbox {
-            match output {
-                Output::Event(event) => self.effects.on_event(&self.node, machine, event),
-                Output::Send { to, bytes } => batches.push(OutgoingBatch { to, bytes }),
-                // The machine has not understood a peer's message. The peer is told so, unless the message was optional.
-                Output::Refuse { from, number: message_type, is_required, why } => {
-                    self.log_unprocessed(&from.node, message_type, why);
-                    if is_required {
-                        let bytes = unprocessed::not_understood(message_type);
-                        batches.push(OutgoingBatch { to: vec![from], bytes });
-                    }
-                }
-            }
-        }
-
-        self.effects.on_handled(&self.node, machine);
-        batches
-    }
-
-    fn send(&self, batches: Vec<OutgoingBatch>) {
-        for OutgoingBatch { to, bytes } in batches {
-            for peer in to {
-                let sent = server::send(&self.node, &peer.node, self.address(), bytes.clone());
-                if let Err(error) = sent {
-                    tracing::debug!(service = self.name, peer = %peer.node, %error, "cannot send a service's messages to a peer");
-                    self.on_send_failed(&peer);
-                }
-            }
-        }
-    }
-
-    /// Tells the machine that a batch has not reached a peer, so that it can schedule another attempt.
-    fn on_send_failed(&self, peer: &NodeInstance) {
-        let send_failed = Input::Refused(peer);
-        let mut outbox = Vec::new();
-        let mut machine = self.machine.lock();
-        machine.handle(self.now(), send_failed, &mut outbox);
-
-        // Sending more now could fail too, and lead back here without end. The protocols tolerate lost messages, so the
-        // batches are dropped.
-        let _unsent = self.perform(&mut machine, outbox);
-        drop(machine);
-
-        self.wake_waiters();
     }
 
     /// Makes the tasks in [`Driver::until`] check their conditions again. Call this after each change of the machine.

@@ -72,7 +72,7 @@ struct Destination<A: Actor> {
 enum Parent {
     /// An actor of the node that requests the spawn. Its serial number is cheaper to copy than its pid.
     Local { serial: u64 },
-    /// An actor of another node, which makes the spawn fail when it starts.
+    /// An actor of another node. This is an error, which is reported when the spawn is awaited.
     Foreign(Box<AnyPid>),
 }
 

@@ -38,7 +38,7 @@ impl Tables {
     /// writes, and must not block. Transactions that conflict on a row are queued, to prevent starvation. A transaction that
     /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
     ///
-    /// After 10,000 reads, a transaction conflicts with any write to a table that it reads further, so scan large
+    /// Only the first 10,000 reads are tracked one by one. A later read conflicts with every write to its table, so scan large
     /// tables in a snapshot instead. A transaction that only reads needs a quorum too.
     ///
     /// # Errors

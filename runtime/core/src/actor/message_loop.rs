@@ -3,8 +3,10 @@
 //! Each round handles one item, which is a message or an event (`Info`), or else waits for the next batch. After an item, the
 //! actor may yield, so that a busy actor does not starve the other tasks of its thread.
 //!
-//! A round decides in two stages. `peek` takes nothing, and returns a [`Front`], which says whether the batch begins with a
-//! message that can be handled at once. Only if it does not, `begin_next` considers all other cases, and returns a [`Next`].
+//! Nearly always, the batch begins with a message that can be handled at once, and a fast path does so. Otherwise
+//! `begin_next` chooses what to do, and returns it as a [`Next`].
+//!
+//! An item is *traced* if it carries context from its sender, such as a tracing span. Its handler runs within that context.
 
 mod fairness;
 pub(super) mod gating;
@@ -44,15 +46,11 @@ pub(super) fn serve<'a, A: Actor>(
         let reason = loop {
             let front = state.peek(actor);
             if let Front::ReadyMessage { method } = front {
-                // The fast path, for nearly all messages: straight from the batch to the handler.
-                state.note_handler_begins(method);
-                let Some(Item::Message(message)) = state.batch().pop_front() else {
-                    unreachable!("`peek` has seen a message")
-                };
+                let message = state.begin_ready_message(method);
                 actor.handle(message, state.cx()).await?;
             } else {
                 match state.begin_next(front, actor) {
-                    // A message that needed further checks, for example because it had been postponed.
+                    // A message misses the fast path if it was postponed, for example, or if it is traced.
                     Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await?,
                     Next::Item(Item::Traced(message)) => {
                         let cell = state.cell();
@@ -63,8 +61,9 @@ pub(super) fn serve<'a, A: Actor>(
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
                         Continuation::run(info, actor, state.cx())?;
                     }
-                    // The event carries context from its sender, such as a tracing span, in which its handler must run.
-                    Next::Item(Item::Info(info)) if traced::has_baggage::<A>(&info) => {
+
+                    // Any other event, such as a timer or the exit of a monitored actor, goes to the actor.
+                    Next::Item(Item::Info(info)) if traced::is_traced::<A>(&info) => {
                         let cell = state.cell();
                         traced::info(actor, info, state.cx(), cell).await?;
                     }
@@ -72,8 +71,9 @@ pub(super) fn serve<'a, A: Actor>(
 
                     // The item was postponed, or is no longer wanted.
                     Next::Skip => {}
-                    // An actor with persistent state must wait for its store before it continues.
+                    // An actor with saved state has a gate, which stays closed until its store is ready for the next message.
                     Next::WaitForGate => state.wait_for_gate().await,
+                    // The mailbox provides the next batch, unless the actor has been asked to stop.
                     Next::RefillOrStop => {
                         state.note_idle();
                         match poll_fn(|task| state.poll_refill(&mut fairness, task)).await {
@@ -93,17 +93,15 @@ pub(super) fn serve<'a, A: Actor>(
             }
         };
 
-        // The actor was asked to stop; a handler's error would have returned above.
-        // If its whole node is stopping, its callers are told that they can retry elsewhere.
+        // If the whole node is stopping, the waiting callers are told that they can retry on another node.
         state.reject_calls_if_node_drains();
 
-        if !state.cx().common.has_continuations() {
-            return Err(reason);
+        // The work that handlers have begun with `cx.then` finishes before the exit. That may take a while, so the next
+        // instance gets the unhandled messages now, and not only when `state` is dropped.
+        if state.cx().common.has_continuations() {
+            state.leave_messages_to_next_instance();
+            return Err(finish_continuations(actor, state.cx(), reason).await);
         }
-
-        // The work that handlers have begun with `cx.then` must finish first. That may take a while, so the unhandled
-        // messages are passed on now.
-        state.leave_messages_to_next_instance();
-        Err(finish_continuations(actor, state.cx(), reason).await)
+        Err(reason)
     }
 }

@@ -1,6 +1,9 @@
 //! Sending through a pid: casts, and calls written by hand.
 //!
 //! A cast to a local actor goes straight into its mailbox. A cast to a remote actor is encoded, and queued for its node.
+//!
+//! There is one exception. A program can cast to a name with `via.cast(|pid| pid.add(1))`, where `via` is a handle for that name.
+//! The closure gets a *redirected* pid, whose casts go to the name's router, so that they reach the actor even if it restarts.
 
 use tokio::task::coop::consume_budget;
 
@@ -30,7 +33,6 @@ impl<A: Actor> Pid<A> {
     /// # Errors
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
-        // The pid that `Via::cast` provides stands for a name or a key, so a router must find the actor.
         if let Some(router) = self.redirect() {
             return router.cast(&mut Typed::<A>::new(message));
         }
@@ -58,6 +60,7 @@ impl<A: Actor> Pid<A> {
     /// If the future is dropped early, the message is not sent.
     #[inline]
     pub fn cast_wait(&self, message: A::Message) -> impl Future<Output = Result<(), CastError>> {
+        // A redirected pid exists only within a closure that cannot await, so there is no need to check for one.
         self.locality().cast_wait(message)
     }
 

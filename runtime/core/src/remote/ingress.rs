@@ -3,8 +3,6 @@
 //! The transport opens a session through [`Ingress`], and then delivers the peer's envelopes to the resulting [`SessionIngress`].
 //! An envelope is a header and a payload. `on_header` dispatches on the header: casts and calls go to an actor's mailbox, replies
 //! go to the waiting caller, and the other kinds go to the modules that implement them.
-//!
-//! An envelope may begin with *prefixes*, such as a trace context. They have been removed by the time it reaches this file.
 
 mod answers;
 mod opening;
@@ -179,15 +177,13 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
 
-            // Prefixes share the type `Header`, but are not messages.
+            // These are prefixes, which add context to the header after them. The caller has removed the valid ones.
             Header::Traced(_)
             | Header::TracedWide(_)
             | Header::TracedFlagged { .. }
-            | Header::Followed { .. } => {}
-
-            // This prefix is still here only if it is malformed.
-            Header::Fingerprint => {
-                let why = "received a message whose header announces a schema fingerprint that is missing";
+            | Header::Followed { .. }
+            | Header::Fingerprint => {
+                let why = "received a message with a malformed or misplaced prefix, such as a schema fingerprint";
                 return Err(ProtocolViolation(why.to_owned()));
             }
         }

@@ -7,6 +7,9 @@
 //! A cast to another node may find that its instance has just exited. That node then *returns* the cast, and the router queues
 //! it for the next instance. To keep each sender's casts in order, the router binds to that next instance only when all casts to
 //! the old one have been delivered or returned, and it sends directly again only when the queue is empty.
+//!
+//! A call whose instance has exited is retried with the next one, but only while it is its sender's latest message. Otherwise
+//! the retry would arrive out of order, so the call fails with `NoProc`. The *sender* is always the actor or task that is running.
 
 mod call_state;
 mod cast_state;
@@ -105,8 +108,7 @@ impl Router {
         self: &Arc<Self>,
         message: &mut dyn AnyMessage,
     ) -> Result<(), Unsent> {
-        // A call is normally sent again if its instance has exited. If this sender has such a call under way, the retry would
-        // arrive after this cast, so that call must fail with `NoProc` instead.
+        // This cast becomes the sender's latest message.
         self.forbid_retry_of_previous_call();
 
         let route = self.lock_and_rebind();

@@ -43,7 +43,7 @@ impl<'a, A: Actor> LoopState<'a, A> {
     }
 
     #[inline(always)]
-    pub(super) fn batch(&mut self) -> &mut Queue<Item<A::Message>> {
+    fn batch(&mut self) -> &mut Queue<Item<A::Message>> {
         &mut self.taken.batch
     }
 
@@ -53,12 +53,17 @@ impl<'a, A: Actor> LoopState<'a, A> {
         self.taken.peek(actor, self.cell())
     }
 
-    /// Counts a message as handled, and tells the diagnostics which method runs.
+    /// Takes the message for which `peek` has returned [`Front::ReadyMessage`], and records that its handler begins.
     #[inline(always)]
-    pub(super) fn note_handler_begins(&self, method: usize) {
+    pub(super) fn begin_ready_message(&mut self, method: usize) -> A::Message {
         let cell = self.cell();
         cell.mailbox.note_handled();
         cell.activity.begin(method);
+
+        let Some(Item::Message(message)) = self.batch().pop_front() else {
+            unreachable!("`peek` has seen a message")
+        };
+        message
     }
 
     /// Chooses the next step. If that runs a handler, records that the handler begins.

@@ -38,7 +38,7 @@ fn with_baggage<'a>(
 
 /// Whether the handler of an event needs a span or a token.
 #[inline]
-pub(super) fn has_baggage<A: Actor>(info: &Info) -> bool {
+pub(super) fn is_traced<A: Actor>(info: &Info) -> bool {
     trace::is_wanted_for::<A>(info) || info.token().is_some()
 }
 

@@ -29,7 +29,7 @@ pub enum Phase {
     Confirm,
     /// Running jobs finish. They can take long, so the node still accepts all calls.
     Tasks,
-    /// New calls from the nodes that stay fail. The accepted work finishes, and singletons move to their standbys.
+    /// The node refuses new calls, except from peers that drain too. Its work finishes, and singletons move to other nodes.
     Refuse,
     /// The program's actors stop. From now on, only the node's own services can start.
     Actors,
