@@ -57,7 +57,9 @@ impl Machine for State {
     }
 
     fn has_left(&self) -> bool {
-        self.names.has_left()
+        // The values of a free shard are worth waiting for only if some host is going to take it.
+        let has_receiver = self.names.has_values_in_transit() || self.is_handing_on();
+        self.names.has_left() || !has_receiver
     }
 
     fn taken(&self) -> u64 {

@@ -1,9 +1,10 @@
 use std::sync::mpsc::channel;
 
-use starlings_runtime::{Incarnation, NodeParts};
+use starlings_runtime::{Incarnation, NodeInstance, NodeParts};
 use tokio::runtime::Builder;
 
 use super::*;
+use crate::proto::Input;
 use crate::proto::holding::Holding;
 
 /// A state machine that needs no session, is up to date with every peer, and holds one fact.

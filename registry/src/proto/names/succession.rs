@@ -65,6 +65,12 @@ impl State {
         self.handoffs.count()
     }
 
+    /// Whether values or their acknowledgements still have to reach a connected node.
+    #[must_use]
+    pub fn has_values_in_transit(&self) -> bool {
+        self.handoffs.deadline().is_some()
+    }
+
     /// Takes the values for a name that are on this node.
     pub fn take_values(&mut self, name: &Key) -> Vec<Value> {
         let values = self.handoffs.take(name);

@@ -165,7 +165,7 @@ impl dyn AnyCell {
         );
         let stopped_by_shutdown = match &signal {
             Signal::Exit { from, reason: ExitReason::Shutdown, linked: true }
-                if from.is_local() && node.is_closing() =>
+                if node.has_stopped_for_shutdown(from, core) =>
             {
                 Some(from.clone())
             }

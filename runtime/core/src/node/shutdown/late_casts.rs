@@ -10,6 +10,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::phases::Phase;
 use crate::actor::cell::AnyCell;
 use crate::diagnostics::activity::Activity;
 use crate::drain::following::WorkToken;
@@ -55,17 +56,13 @@ impl Node {
         self.ask_all(peers, |call| Header::HoldCasts { call }).await;
     }
 
-    /// Called before a parent stops its child. If the node has drained and the child has received messages since, the result waits
-    /// until their work is done, or the drain time is over.
+    /// Called before a parent on a draining node stops its child. If the child has queued messages, the result waits until
+    /// their work is done, or the drain time is over.
     pub(crate) fn finish_late_casts(
         &self,
         child: &Arc<dyn AnyCell>,
     ) -> Option<impl Future<Output = ()> + use<>> {
-        let has_drained = self.is_draining() && self.is_closing();
-        if !has_drained
-            || child.activity().is_none_or(Activity::is_built_in)
-            || child.fill().len == 0
-        {
+        if child.activity().is_none_or(Activity::is_built_in) || child.fill().len == 0 {
             return None;
         }
 
@@ -115,12 +112,12 @@ impl Node {
 }
 
 impl Peer {
-    /// Whether a shutdown waits for the running code, so that its casts must not be held. Such code runs on a draining node,
-    /// handles work that a drain follows, or belongs to one of this peer's supervision trees.
+    /// Whether a shutdown waits for the running code, so that its casts must not be held. Such code handles work that a drain
+    /// follows, belongs to one of this peer's supervision trees, or runs on a node that will stop before any successor starts.
     #[cold]
     pub(crate) fn is_waiting_for_sender(&self) -> bool {
         let Some(node) = self.owner() else { return false };
-        if node.is_draining() || WorkToken::current(self).is_some() {
+        if node.0.progress.has_reached(Phase::Refuse) || WorkToken::current(self).is_some() {
             return true;
         }
 

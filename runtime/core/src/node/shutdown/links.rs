@@ -1,7 +1,7 @@
 //! Links during a node's shutdown.
 //!
 //! The exit of an actor normally kills the actors that are linked to it. A shutdown lets every actor of the program run
-//! `terminate`, so the exits that it causes kill only those that are stuck in a handler.
+//! `terminate`, so the exits that it causes do not kill them.
 
 use std::sync::Arc;
 
@@ -11,9 +11,17 @@ use crate::actor::lifecycle::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::links::Effect;
+use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 
 impl Node {
+    /// Whether the exit of `from` with the reason `Shutdown` counts as part of this node's shutdown, for an actor linked to it.
+    pub(crate) fn has_stopped_for_shutdown(&self, from: &AnyPid, linked: &Core) -> bool {
+        // Keyed actors and singletons already stop during the drain, and their children go with them.
+        let is_moving_parent = self.is_draining() && linked.parent() == Some(from);
+        from.is_local() && (self.is_closing() || is_moving_parent)
+    }
+
     /// Called instead of a kill, when the shutdown has stopped `from`, a local actor to which `linked` has a link.
     #[cold]
     pub(crate) fn on_link_shut_down(&self, linked: &Core, from: &AnyPid) {
@@ -33,11 +41,13 @@ impl Node {
             cell.stop(ExitReason::Shutdown);
         }
 
-        let node = self.clone();
-        self.run(async move { node.kill_if_stuck(cell).await });
+        if is_child || linked.shutdown_time() == Some(Shutdown::Infinity) {
+            let node = self.clone();
+            self.run(async move { node.kill_if_stuck(cell).await });
+        }
     }
 
-    /// A program may rely on the link to end a handler that never returns, in an actor with no limit on its shutdown time.
+    /// Ends a handler that never returns, as the link would have. No supervisor is going to kill this actor.
     async fn kill_if_stuck(&self, cell: Arc<dyn AnyCell>) {
         let running_handler = || cell.activity()?.handler_id();
         let mut exited = cell.core().when_exited();

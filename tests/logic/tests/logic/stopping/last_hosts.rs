@@ -1,4 +1,4 @@
-//! Keyed actors finish their work even if no host stays.
+//! Keyed actors finish their work when their hosts drain, even if no host stays.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -9,7 +9,7 @@ use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate};
 use tokio::time::sleep;
 
-use super::{Tally, draining, time_of};
+use super::{Stage, Tally, draining, time_of};
 
 const KEYS: u32 = 12;
 
@@ -34,6 +34,11 @@ impl Meter {
         } else {
             meter(cx.node(), key - 1).add(key - 1).unwrap();
         }
+    }
+
+    #[call]
+    async fn start_helper(&self, cx: &mut Cx<Self>) {
+        cx.spawn::<Stage>(Arc::clone(&self.0)).linked().await.unwrap();
     }
 }
 
@@ -105,4 +110,19 @@ fn hosts_that_all_stop_handle_what_a_terminate_sends_to_their_keys() {
             });
         }
     }
+}
+
+#[test]
+fn the_linked_helper_of_a_key_that_moves_runs_its_terminate() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(20))).await;
+        let tally = Arc::default();
+        host(&a, &tally, Duration::ZERO).await;
+        meter(&a, 0).start_helper().await.unwrap();
+        host(&b, &tally, Duration::ZERO).await;
+        sleep(secs(1)).await;
+
+        a.shutdown().await;
+        assert_eq!(tally.terminated.load(SeqCst), 1);
+    });
 }
