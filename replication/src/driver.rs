@@ -1,10 +1,13 @@
 //! Runs the state machine of a replicated service, such as a cache or the process groups.
 //!
-//! The machine is pure: it takes an input, and returns outputs. The [`Driver`] keeps it behind a lock, and any thread may use it:
+//! The machine is pure: it takes an input, and returns outputs. An output is a message for a peer, or an *event* for this node,
+//! such as "a member has joined". Each service supplies [`Effects`], the code that acts on its events.
+//!
+//! The [`Driver`] keeps the machine behind a lock, and any thread may use it:
 //!
 //! 1. The thread locks the machine, and passes it a command of the program or a message from a peer.
-//! 2. It performs the resulting events while it still has the lock, so that subscribers see them in order.
-//! 3. It releases the lock, and sends the resulting batches of messages to the peers.
+//! 2. It passes the events to the effects while it still has the lock, so that subscribers see them in order.
+//! 3. It releases the lock, and sends the messages to the peers, in batches.
 //!
 //! A command usually just records its change, and sends nothing. Each service has an actor, its *server*, which the command
 //! wakes. The server goes through the same three steps, and the machine then outputs the recorded changes for the peers. So the
@@ -32,12 +35,12 @@ use crate::proto::{Machine, Output};
 use crate::server::{self, Address};
 use crate::services::Services;
 pub use effects::Effects;
-use exits::Followed;
+use exits::WatchedActors;
 use phase::{AtomicPhase, Phase};
 use runs::Runs;
 use service::LastAnswers;
 pub use service::Service;
-use unprocessed::Reported;
+use unprocessed::LoggedWarnings;
 
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -55,6 +58,7 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     version: u32,
 
     machine: Mutex<M>,
+    /// Acts on the machine's events, for example by notifying subscribers.
     effects: S,
     /// Whether the service accepts commands.
     phase: AtomicPhase,
@@ -64,14 +68,14 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     /// The threads that the server runs on.
     threads: Platform,
     /// When the server runs next.
-    runs: Runs,
+    server_runs: Runs,
 
     /// The local actors whose exits are passed to the machine.
-    followed: Followed,
+    watched_actors: WatchedActors,
     /// Lets the node's reports describe the machine while its lock is busy.
     last_answers: LastAnswers,
     /// The warnings that have been logged, so that none is repeated.
-    reported: Reported,
+    logged_warnings: LoggedWarnings,
 }
 
 /// Shows only the name, because the state of a service can be huge.
@@ -97,10 +101,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             phase: AtomicPhase::default(),
             started: Instant::now(),
             threads,
-            runs: Runs::default(),
-            followed: Followed::default(),
+            server_runs: Runs::default(),
+            watched_actors: WatchedActors::default(),
             last_answers: LastAnswers::default(),
-            reported: Reported::default(),
+            logged_warnings: LoggedWarnings::default(),
         })
     }
 
@@ -207,15 +211,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.node.state_waiters().until(|| self.read(&holds)).await;
     }
 
-    /// Waits until this node has received the initial data of its peers, for all services. A silent peer is waited for only for
-    /// a few seconds.
+    /// Waits until this node has met its peers: it has found them, and has received their data. Use it after the node starts,
+    /// before relying on a read. The wait covers all services of the node, and gives up on a silent peer after a few seconds.
     pub async fn met(&self) {
-        let services = Services::of(&self.node);
-
-        // The nodes first tell each other which services they run.
-        services.known().await;
-        // They then exchange the data of those services.
-        services.met().await;
+        Services::of(&self.node).wait_for_initial_data().await;
     }
 }
 
@@ -259,7 +258,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
         let old_deadline = machine.deadline().unwrap_or(Duration::MAX);
         let result = act(&mut machine);
-        // The effects see every change, even one without outputs.
+        // This hook runs after every command. For other commands, `step` takes care of it.
         self.effects.on_handled(&self.node, &mut machine);
         let new_deadline = machine.deadline().unwrap_or(Duration::MAX);
         drop(machine);

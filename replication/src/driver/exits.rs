@@ -11,12 +11,12 @@ use crate::proto::{Input, Machine};
 
 /// The serial numbers of the local actors whose exits are awaited.
 #[derive(Debug, Default)]
-pub(super) struct Followed(Mutex<OrdSet<u64>>);
+pub(super) struct WatchedActors(Mutex<OrdSet<u64>>);
 
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Passes the exit of a local actor to the machine when it happens, before any other actor learns of it.
     pub fn follow(self: &Arc<Self>, pid: &AnyPid) {
-        let is_new = self.followed.0.lock().insert(pid.serial());
+        let is_new = self.watched_actors.0.lock().insert(pid.serial());
         if !is_new {
             return;
         }
@@ -29,7 +29,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         let exited = pid.clone();
         let on_exit = move || {
             if let Some(driver) = driver.upgrade() {
-                driver.followed.0.lock().remove(&exited.serial());
+                driver.watched_actors.0.lock().remove(&exited.serial());
                 driver.handle(Input::Ended(&exited));
             }
         };

@@ -25,7 +25,7 @@ pub(super) struct Runs {
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Requests a run. If no server is running, the next one does the work when it starts.
     pub(super) fn wake_server(&self) {
-        let Runs { is_requested, last_at, after_interval, .. } = &self.runs;
+        let Runs { is_requested, last_at, after_interval, .. } = &self.server_runs;
 
         // Usually the flag is set already, so load it first: a store for each change would slow down all callers.
         if is_requested.load(Ordering::Acquire) || is_requested.swap(true, Ordering::AcqRel) {
@@ -46,10 +46,10 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Does the work that is due, and schedules the next run.
     pub(super) fn run_due_work(self: &Arc<Self>) {
         let now = self.now();
-        self.runs
+        self.server_runs
             .last_at
             .store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
-        self.runs.is_requested.store(false, Ordering::Release);
+        self.server_runs.is_requested.store(false, Ordering::Release);
 
         let mut outbox = Vec::new();
         let mut machine = self.machine.lock();
@@ -69,13 +69,13 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         let deadline = self.read(Machine::deadline);
         if deadline.is_some_and(|deadline| deadline <= self.now()) {
             // There is more to send or to remove. Continue through the mailbox, so that other messages are handled meanwhile.
-            self.runs.is_requested.store(true, Ordering::Release);
+            self.server_runs.is_requested.store(true, Ordering::Release);
             return poke(&self.node, &self.name);
         }
 
         let driver = Arc::downgrade(self);
         let at = deadline.map(|deadline| self.started + deadline);
-        self.runs.at_deadline.set_on_platform(&self.threads, at, move || {
+        self.server_runs.at_deadline.set_on_platform(&self.threads, at, move || {
             if let Some(driver) = driver.upgrade() {
                 driver.wake_server();
             }

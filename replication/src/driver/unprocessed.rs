@@ -16,9 +16,9 @@ const REPORTED_MAX: usize = 1024;
 
 /// The refusals that were logged, as a sorted list of peers and message numbers.
 #[derive(Debug, Default)]
-pub(super) struct Reported(Mutex<Vec<(NodeId, u32)>>);
+pub(super) struct LoggedWarnings(Mutex<Vec<(NodeId, u32)>>);
 
-impl Reported {
+impl LoggedWarnings {
     fn warn_once(&self, service: &str, peer: &NodeId, number: u32, why: &str) {
         let mut reported = self.0.lock();
         let refusal = (peer.clone(), number);
@@ -35,7 +35,7 @@ impl Reported {
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Logs, once, that this node or a peer could not process a message from the other.
     pub(super) fn log_unprocessed(&self, peer: &NodeId, number: u32, why: &str) {
-        self.reported.warn_once(&self.name, peer, number, why);
+        self.logged_warnings.warn_once(&self.name, peer, number, why);
     }
 
     /// Passes a peer's message to the machine, unless it says that the peer has not understood one of ours.

@@ -72,7 +72,8 @@ pub(crate) enum Stage {
 
 /// The state under an actor's lock.
 ///
-/// Every actor has one, so rarely used parts are allocated on demand. Read `Outlined` as `Option`; it compiles to less code.
+/// Every actor has one, so rarely used parts are allocated on demand. `Outlined` is an `Option` whose drop is not inlined,
+/// which saves code where the value is large.
 struct Lifecycle {
     /// The actor's [`Stage`] and its exit reason.
     exit_state: ExitState,

@@ -93,7 +93,8 @@ pub(super) fn serve<'a, A: Actor>(
             }
         };
 
-        // If the whole node is stopping, the waiting callers are told that they can retry on another node.
+        // Only a requested stop gets here, because an error returns from the loop. If the whole node is stopping and the actor
+        // has no next instance, its waiting callers are told that they can retry on another node.
         state.reject_calls_if_node_drains();
 
         // The work that handlers have begun with `cx.then` finishes before the exit. That may take a while, so the next

@@ -119,6 +119,7 @@ pub(crate) fn cast_remote(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), C
         return Err(CastError::NoProc);
     }
 
+    // A `Peer` is this node's record of another node, and holds the queue to it.
     let peer = to.home();
     let serial = to.serial();
     let wire_method = message.identify(peer)?;
@@ -143,12 +144,13 @@ pub(crate) fn cast_remote(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), C
 #[cold]
 #[inline(never)]
 fn report_if_full(error: CastError, to: &AnyPid, actor: &ActorType) -> CastError {
+    let peer = to.home();
     if error == CastError::Overloaded
-        && let Some(node) = to.home().owner()
+        && let Some(this_node) = peer.owner()
     {
-        let why = format_args!("sent to {}", to.node());
+        let why = format_args!("sent to {}", peer.instance().node);
         let problem = Loss::SendQueueFull.problem((actor.name)(), &why);
-        node.report_problem(problem.internal_if(actor.is_built_in));
+        this_node.report_problem(problem.internal_if(actor.is_built_in));
     }
     error
 }

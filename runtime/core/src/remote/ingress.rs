@@ -88,7 +88,7 @@ impl SessionIngress {
                 self.on_call(to, body, call, time_left_ms);
             }
 
-            // A cast to a name or a key is returned if its actor has exited, so that the sender can try the next instance.
+            // Casts to names and keys, which go back to their sender if the actor has exited: see `routed_casts`.
             Header::RoutedCast { to, method, back: return_address } => {
                 let cast = self.message(method, fingerprint, payload)?;
                 self.on_routed_cast(to, cast, return_address);
@@ -96,7 +96,6 @@ impl SessionIngress {
             Header::Returned { back: return_address, method } => {
                 self.on_returned(return_address, method, payload);
             }
-            // The answer to a flush follows all returned casts, so the peer knows that its other casts have been delivered.
             Header::Flush { call } => self.on_flush(call),
 
             // Answers to this node's calls.
@@ -126,24 +125,15 @@ impl SessionIngress {
                 wakes.add(self.on_spawn_outcome(call, Err(error)));
             }
 
-            // The peer waits until an actor of this node has started or exited.
+            // Supervision across nodes: see `supervision`.
             Header::AwaitStart { call, to } => self.on_await_start(to, call),
             Header::AwaitExit { call, to } => self.on_await_exit(to, call),
-
-            // A parent on the peer waits until its children on this node have finished their work, or have exited with it.
             Header::AwaitChildren { call, from, is_stopping } => {
                 self.on_await_children(from, is_stopping, call);
             }
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
-
-            // A stopping actor normally waits for its children's work. The peer tells it that there is no time left for that.
             Header::SkipChildren { to } => self.on_skip_children(to),
-
-            // A child on the peer was asked to stop, so its supervisor on this node must not restart it.
             Header::Drained { from, to } => self.on_drained(from, to),
-
-            // Messages to a name or a group wait while a supervisor restarts its actor. So the nodes tell each other which
-            // names and groups have a supervisor.
             Header::ChildName { name, change } => self.on_child_name(name, change),
             Header::ChildRemoved { name } => self.on_child_removed(&name),
             Header::IsGroupSupervised { call, group } => self.on_is_group_supervised(&group, call),
@@ -155,12 +145,9 @@ impl SessionIngress {
             }
             Header::RunFailed { call, error } => self.on_run_failed(call, error),
 
-            // The peer announces how far its shutdown has come.
+            // The steps of the peer's shutdown: see `shutdown`.
             Header::Leaving => self.on_leaving(),
             Header::Stopping { has_actors } => self.on_stopping(has_actors),
-
-            // A peer that shuts down first waits until this node has handled its casts. It then asks this node to stop casting
-            // to its actors, and finally says that it will close the session.
             Header::AwaitCasts { call, time_left } => self.on_await_casts(call, time_left),
             Header::HoldCasts { call } => self.on_hold_casts(call),
             Header::Farewell { call } => self.on_farewell(call),

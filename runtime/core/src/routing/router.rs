@@ -1,15 +1,10 @@
 //! The router of one address, and its decision to send a cast at once or to queue it.
 //!
-//! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new instance takes over. The
-//! router *binds* to the current instance, which means that it remembers it and sends casts straight to it. While there is no
-//! instance, it queues the casts. A background task, the [driver](super::driver), then finds the next one and sends them in order.
+//! An address, such as a key or a name, outlives its actor: when the actor restarts or moves, a new *instance* takes over.
+//! While an instance is running, the router sends casts straight to it. Between two instances, it queues them. A background task,
+//! the [driver](super::driver), then finds the next instance and sends it the queue.
 //!
-//! A cast to another node may find that its instance has just exited. That node then *returns* the cast, and the router queues
-//! it for the next instance. To keep each sender's casts in order, the router binds to that next instance only when all casts to
-//! the old one have been delivered or returned, and it sends directly again only when the queue is empty.
-//!
-//! A call whose instance has exited is retried with the next one, but only while it is its sender's latest message. Otherwise
-//! the retry would arrive out of order, so the call fails with `NoProc`. The *sender* is always the actor or task that is running.
+//! How an instance is chosen depends on the [`Mode`] of the address, and each mode has its own module.
 
 mod call_state;
 mod cast_state;
@@ -19,6 +14,7 @@ mod lookup;
 mod queue;
 mod rebinding;
 mod send;
+mod successive;
 
 use std::sync::{Arc, OnceLock};
 
@@ -44,7 +40,7 @@ pub(crate) struct Router {
     pub(super) key: Arc<str>,
     /// How many instances the address has.
     pub(super) mode: Mode,
-    /// The instance to which the router is bound, and the queue of messages that wait for one.
+    /// The current instance, and the queue of messages that wait for one.
     pub(super) route: Mutex<ActiveRoute>,
     /// The limit and the expiry of queued casts. It is created on first use, because many routers only serve calls.
     cast_state: OnceLock<CastState>,
@@ -101,33 +97,6 @@ impl Router {
             Err(Unsent::Undeliverable(error)) => Err(error),
         };
         accepted.map_err(|error| self.refuse(message, error))
-    }
-
-    /// Sends a cast to the current instance, if that is running and no earlier message is queued.
-    fn send_to_current_instance(
-        self: &Arc<Self>,
-        message: &mut dyn AnyMessage,
-    ) -> Result<(), Unsent> {
-        // This cast becomes the sender's latest message.
-        self.forbid_retry_of_previous_call();
-
-        let route = self.lock_and_rebind();
-        let Some(binding) = route.binding_unless_queueing().cloned() else {
-            // No instance is known, or the driver is still sending earlier messages from the queue.
-            return Err(Unsent::Unavailable);
-        };
-        if binding.is_starting() {
-            // The instance's `init` may still fail.
-            return Err(Unsent::Unavailable);
-        }
-
-        // The send takes over the lock, so that the router cannot change instances before it knows of this cast.
-        let sent = self.send_new_cast(route, &binding.instance, message);
-        if matches!(sent, Err(Unsent::Unavailable)) {
-            // The instance is exiting or unreachable, so the cast waits for the next one.
-            self.unbind(binding.instance.pid());
-        }
-        sent
     }
 
     /// Accepts a cast into the queue, and starts the driver unless it is running. A full queue fails with `Overloaded`.

@@ -17,18 +17,6 @@ use crate::routing::returns::ReturnAddress;
 use crate::routing::wait_clock::Stamp;
 
 impl Router {
-    /// Sends a cast that has not been queued, on the lane of the running code, and unlocks the route.
-    #[inline]
-    pub(super) fn send_new_cast(
-        self: &Arc<Self>,
-        route: MutexGuard<'_, ActiveRoute>,
-        to: &Instance,
-        message: &mut dyn AnyMessage,
-    ) -> Result<(), Unsent> {
-        let lane = LaneKey::of_sender().for_receiver_type(self.context.actor);
-        self.send_and_unlock(route, to, message, lane, None)
-    }
-
     /// Sends a cast to an instance, and unlocks the route. `accepted_at` is `None` if the cast has not been queued.
     pub(in crate::routing) fn send_and_unlock(
         self: &Arc<Self>,
