@@ -163,14 +163,12 @@ impl dyn AnyCell {
             &signal,
             Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason)
         );
-        let stopped_by_shutdown = match &signal {
-            Signal::Exit { from, reason: ExitReason::Shutdown, linked: true }
-                if node.has_stopped_for_shutdown(from, core) =>
-            {
-                Some(from.clone())
-            }
-            _ => None,
-        };
+        let mut stopped_by_shutdown = None;
+        if let Signal::Exit { from, reason: ExitReason::Shutdown, linked: true } = &signal
+            && node.has_stopped_for_shutdown(from, core)
+        {
+            stopped_by_shutdown = Some(from.clone());
+        }
 
         // The closure does not run if the actor has exited, and the signal then stays here.
         let mut unhandled = Some(signal);

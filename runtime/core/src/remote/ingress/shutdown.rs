@@ -1,4 +1,7 @@
 //! Handles the announcements of a peer's shutdown.
+//!
+//! The peer also makes three requests. With `AwaitCasts`, it waits until this node has handled its casts. With `HoldCasts`, it
+//! asks this node to stop casting to its actors. With `Farewell`, it says that it will close the session.
 
 use super::SessionIngress;
 

@@ -1,4 +1,10 @@
 //! Handles the requests and notices between parents and children on different nodes.
+//!
+//! - With `AwaitStart` and `AwaitExit`, the peer waits until an actor of this node has started or exited.
+//! - With `AwaitChildren`, a parent on the peer waits until its children on this node have finished their work. With
+//!   `ParentExited`, it waits until they have exited with it.
+//! - Messages to a name or a group wait while a supervisor restarts its actor. `ChildName`, `ChildRemoved` and
+//!   `IsGroupSupervised` let the nodes learn which names and groups have a supervisor.
 
 use std::time::Duration;
 
