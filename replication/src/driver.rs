@@ -218,7 +218,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 }
 
-/// Changing the machine. An operation of the program uses `command`, and the service's own work uses `apply`.
+/// Changing the machine.
 impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Changes the machine, whether or not the service is running, and then wakes the server to replicate the change.
     ///
@@ -248,7 +248,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 
     /// A cheaper form of [`Driver::command`], for a command without outputs. It wakes the server only if the command has made
-    /// the machine's background work due earlier.
+    /// the machine's background work due earlier. Otherwise the server's next run, which is already scheduled, replicates the change.
     ///
     /// # Errors
     /// [`Closed`]; the machine has not seen the command.
@@ -258,7 +258,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
         let old_deadline = machine.deadline().unwrap_or(Duration::MAX);
         let result = act(&mut machine);
-        // This hook runs after every command. For other commands, `step` takes care of it.
         self.effects.on_handled(&self.node, &mut machine);
         let new_deadline = machine.deadline().unwrap_or(Duration::MAX);
         drop(machine);

@@ -165,7 +165,8 @@ impl dyn AnyCell {
         );
         let mut stopped_by_shutdown = None;
         if let Signal::Exit { from, reason: ExitReason::Shutdown, linked: true } = &signal
-            && node.has_stopped_for_shutdown(from, core)
+            && from.is_local()
+            && node.is_closing()
         {
             stopped_by_shutdown = Some(from.clone());
         }

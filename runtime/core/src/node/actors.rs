@@ -156,25 +156,24 @@ impl Node {
     /// Whether an actor may start although the shutdown is stopping actors.
     ///
     /// An actor with a handoff may start: the host of a key stops that actor itself, and serves the children that stop
-    /// before the host does. So may the children that such an actor owns. The node's built-in services may start too: the shutdown needs them, so they are restarted
-    /// until their supervisor stops.
+    /// before the host does. So may the owned and linked children of such an actor. The node's built-in services may start
+    /// too: the shutdown needs them, so they are restarted until their supervisor stops.
     pub(crate) fn starts_while_closing(&self, options: &Options) -> bool {
         if options.handoff.is_some() || options.is_stopped_by_owner {
             return true;
         }
 
-        let Some(parent) = &options.parent else { return false };
-        if !options.supervised || !parent.is_local() {
+        let Some(parent) = options.parent.as_ref().and_then(|parent| self.cell_of(parent)) else {
             return false;
-        }
-        let Some(supervisor) = self.cell(parent.serial()) else { return false };
-        if self.is_service(&supervisor) {
-            return true;
+        };
+        let is_serving = |core: &Core| core.handoff().is_some() && !core.is_exiting();
+        if !options.supervised {
+            return options.link && is_serving(parent.core());
         }
 
-        let Some(owner) = supervisor.core().parent() else { return false };
-        let Some(owner) = self.cell_of(owner) else { return false };
-        owner.core().handoff().is_some() && !owner.core().is_exiting()
+        // The parent is a supervisor. That of owned children is itself a child of their owner.
+        let owner = self.ancestors_of(parent.core()).next();
+        self.is_service(&parent) || owner.is_some_and(|owner| is_serving(owner.core()))
     }
 
     /// Runs an actor's task on the threads that its type asks for.

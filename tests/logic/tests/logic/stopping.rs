@@ -9,6 +9,7 @@ mod links;
 mod remote;
 mod spawns;
 mod streams;
+mod waits;
 
 use std::future::pending;
 use std::sync::Arc;

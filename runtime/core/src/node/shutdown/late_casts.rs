@@ -56,13 +56,17 @@ impl Node {
         self.ask_all(peers, |call| Header::HoldCasts { call }).await;
     }
 
-    /// Called before a parent on a draining node stops its child. If the child has queued messages, the result waits until
-    /// their work is done, or the drain time is over.
+    /// Called before a parent stops its child. If the node has drained and the child has received messages since, the result waits
+    /// until their work is done, or the drain time is over.
     pub(crate) fn finish_late_casts(
         &self,
         child: &Arc<dyn AnyCell>,
     ) -> Option<impl Future<Output = ()> + use<>> {
-        if child.activity().is_none_or(Activity::is_built_in) || child.fill().len == 0 {
+        let has_drained = self.is_draining() && self.is_closing();
+        if !has_drained
+            || child.activity().is_none_or(Activity::is_built_in)
+            || child.fill().len == 0
+        {
             return None;
         }
 

@@ -2,6 +2,9 @@
 //!
 //! The exit of an actor normally kills the actors that are linked to it. A shutdown lets every actor of the program run
 //! `terminate`, so the exits that it causes do not kill them.
+//!
+//! A keyed actor or a singleton that moves during the drain still kills its linked children, as in any other move. Its
+//! successor would otherwise have to wait for them, while calls time out.
 
 use std::sync::Arc;
 
@@ -15,13 +18,6 @@ use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 
 impl Node {
-    /// Whether the exit of `from` with the reason `Shutdown` counts as part of this node's shutdown, for an actor linked to it.
-    pub(crate) fn has_stopped_for_shutdown(&self, from: &AnyPid, linked: &Core) -> bool {
-        // Keyed actors and singletons already stop during the drain, and their children go with them.
-        let is_moving_parent = self.is_draining() && linked.parent() == Some(from);
-        from.is_local() && (self.is_closing() || is_moving_parent)
-    }
-
     /// Called instead of a kill, when the shutdown has stopped `from`, a local actor to which `linked` has a link.
     #[cold]
     pub(crate) fn on_link_shut_down(&self, linked: &Core, from: &AnyPid) {

@@ -21,7 +21,9 @@ struct Meter(Arc<Tally>);
 
 #[actor(name = "test.stopping.meter", spawnable = false)]
 impl Meter {
-    fn init(tally: Arc<Tally>) -> Self {
+    /// The keys first start during the shutdown, and must still be able to spawn a helper.
+    async fn init(tally: Arc<Tally>, cx: &mut Cx<Self>) -> Self {
+        cx.spawn::<Stage>(Arc::default()).linked().await.unwrap();
         Self(tally)
     }
 
@@ -34,11 +36,6 @@ impl Meter {
         } else {
             meter(cx.node(), key - 1).add(key - 1).unwrap();
         }
-    }
-
-    #[call]
-    async fn start_helper(&self, cx: &mut Cx<Self>) {
-        cx.spawn::<Stage>(Arc::clone(&self.0)).linked().await.unwrap();
     }
 }
 
@@ -110,19 +107,4 @@ fn hosts_that_all_stop_handle_what_a_terminate_sends_to_their_keys() {
             });
         }
     }
-}
-
-#[test]
-fn the_linked_helper_of_a_key_that_moves_runs_its_terminate() {
-    simulate(async |world| {
-        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(20))).await;
-        let tally = Arc::default();
-        host(&a, &tally, Duration::ZERO).await;
-        meter(&a, 0).start_helper().await.unwrap();
-        host(&b, &tally, Duration::ZERO).await;
-        sleep(secs(1)).await;
-
-        a.shutdown().await;
-        assert_eq!(tally.terminated.load(SeqCst), 1);
-    });
 }
