@@ -65,7 +65,10 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
     }
     node.open_table::<u64, u64>("orders").await.unwrap().put(&1, &1).await.unwrap();
     host_tills(std::slice::from_ref(&node)).await;
-    node.keyed::<Till>(KIND).get("one").total().await.unwrap();
+    // The time of a handler is recorded after its reply, but before the next handler begins.
+    for _ in 0..2 {
+        node.keyed::<Till>(KIND).get("one").total().await.unwrap();
+    }
     // The series of errors exist only after the first one.
     let error = starlings_runtime::service::Problem::error("Example", "a test", &"");
     node.report_problem(error);
