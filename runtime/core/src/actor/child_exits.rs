@@ -96,21 +96,8 @@ impl Node {
         }
     }
 
-    /// Waits until the helpers among an actor's children have handled what its `terminate` has sent them.
-    async fn let_helpers_finish(&self, parent: &Core, children: Vec<u64>) {
-        for serial in children {
-            if let Some(child) = self.cell(serial)
-                && self.is_helper(&child)
-                && let Some(finished) = self.finish_late_casts(&child)
-            {
-                self.release_callers(parent);
-                finished.await;
-            }
-        }
-    }
-
     /// Fails the unanswered calls to a lingering actor, and to the ancestors that are waiting for it.
-    fn release_callers(&self, core: &Core) {
+    pub(crate) fn release_callers(&self, core: &Core) {
         core.release_callers();
         for ancestor in self.ancestors_of(core) {
             let is_lingering = ancestor.core().release_callers();

@@ -4,7 +4,7 @@
 use super::{put_varint, take_varint};
 
 /// The first byte of an envelope that begins with a check: the variant index of `Header::Fingerprint`.
-const CHECKED: u8 = 27;
+const FINGERPRINT: u8 = 27;
 
 /// The hashes over all fields of a method's types: 8 bytes for the fixed arguments and the reply, then 8 for each
 /// argument that `#[evolve]` has added.
@@ -25,7 +25,7 @@ impl<'a> Check<'a> {
     #[inline]
     pub(crate) fn put(self, out: &mut Vec<u8>) {
         if !self.0.is_empty() {
-            out.push(CHECKED);
+            out.push(FINGERPRINT);
             put_varint(self.0.len() as u64, out);
             out.extend_from_slice(self.0);
         }
@@ -36,7 +36,7 @@ impl<'a> Check<'a> {
     #[inline]
     pub(crate) fn split(envelope: &'a [u8]) -> (Self, &'a [u8]) {
         let split = || {
-            let (len, rest) = take_varint(envelope.strip_prefix(&[CHECKED])?)?;
+            let (len, rest) = take_varint(envelope.strip_prefix(&[FINGERPRINT])?)?;
             let (check, rest) = rest.split_at_checked(usize::try_from(len).ok()?)?;
             (!check.is_empty()).then_some((Self(check), rest))
         };

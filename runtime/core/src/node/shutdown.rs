@@ -1,5 +1,6 @@
 //! Shutting a node down, gracefully or with a deadline.
 
+mod checkpoints;
 pub(crate) mod drain;
 mod dropped_runtime;
 mod late_casts;
@@ -39,6 +40,10 @@ impl Node {
     ///
     /// A node that was built with `drain_within` first stops accepting work, and finishes the work in progress. A handler
     /// that awaits the shutdown counts as unfinished work, so an actor should await it in a task instead.
+    ///
+    /// Nodes that drain at the same time wait for each other's work, each for at most its own drain time. If they have the same
+    /// supervision tree, a `terminate` on one can also use the keyed actors and singletons that precede its actor in that tree,
+    /// on any of the nodes.
     ///
     /// A supervisor may take as long as the shutdown times of its children allow, which can be forever. Any other actor
     /// is killed if it does not stop within 5 s, or within a longer `Shutdown::After` from its supervisor on another node.
@@ -155,6 +160,7 @@ impl Node {
         let actors = self.stop_all(|cell| self.is_root(cell) && !is_system(cell));
         self.run_phase(Phase::Actors, actors).await;
         if self.is_draining() {
+            self.pass_last_checkpoint().await;
             // Until here, the work that a `terminate` sends to other nodes may cast back to the actors that stop later.
             self.end_following();
         }

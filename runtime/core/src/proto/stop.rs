@@ -76,6 +76,13 @@ impl Schedule {
         Some(began.saturating_add(time).min(self.reserve().unwrap_or(Duration::MAX)))
     }
 
+    /// Until when actors may handle what the `terminate` of others has sent them. Half of the reserve stays for their own.
+    pub(crate) fn end_of_late_casts(&self) -> Option<Duration> {
+        let end_of_work = self.end_of_work()?;
+        let reserve = self.deadline().unwrap_or(Duration::MAX).saturating_sub(end_of_work);
+        Some(end_of_work.saturating_add(CALL_TIMEOUT_DEFAULT.min(reserve / 2)))
+    }
+
     /// When the node refuses calls at the latest, so that the last one that it accepts has the time of a whole call.
     pub(crate) fn end_of_admission(&self) -> Option<Duration> {
         let began = self.drain?.began;

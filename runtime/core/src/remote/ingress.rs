@@ -148,6 +148,7 @@ impl SessionIngress {
             // The steps of the peer's shutdown: see `shutdown`.
             Header::Leaving => self.on_leaving(),
             Header::Stopping { has_actors } => self.on_stopping(has_actors),
+            Header::Checkpoint { number } => self.on_checkpoint(number),
             Header::AwaitCasts { call, time_left } => self.on_await_casts(call, time_left),
             Header::HoldCasts { call } => self.on_hold_casts(call),
             Header::Farewell { call } => self.on_farewell(call),

@@ -131,6 +131,11 @@ impl Node {
         })
     }
 
+    /// Whether a router holds casts for a keyed actor or a singleton that some node can run.
+    pub(crate) fn has_queued_cluster_casts(&self) -> bool {
+        self.any_router(&|router| router.context.space.is_cluster() && router.deliverable() > 0)
+    }
+
     /// Whether a router holds casts for a key of this keyed actor type.
     pub(crate) fn has_queued_casts_for_keys(&self, kind: &str) -> bool {
         self.any_router(&|router| {

@@ -6,9 +6,11 @@ mod chains;
 mod last_hosts;
 mod late_casts;
 mod links;
+mod moving_helpers;
 mod remote;
 mod spawns;
 mod streams;
+mod together;
 mod waits;
 
 use std::future::pending;
@@ -381,7 +383,7 @@ fn a_request_that_never_ends_fails_no_call_to_a_singleton() {
 }
 
 #[test]
-fn a_request_reaches_a_singleton_whose_node_has_stopped_at_the_same_time() {
+fn a_request_reaches_a_singleton_whose_node_stops_at_the_same_time() {
     simulate(async |world| {
         let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
         for node in [&a, &b] {
@@ -390,8 +392,14 @@ fn a_request_reaches_a_singleton_whose_node_has_stopped_at_the_same_time() {
         }
 
         let _requests = b.drain_with_requests();
-        a.shutdown().await;
-        assert_eq!(b.names().get::<Desk>("desk").hops().await, Ok(0));
+        let request = async {
+            // This lasts until just before the end of the drain time.
+            for _ in 0..29 {
+                sleep(secs(1)).await;
+                assert_eq!(b.names().get::<Desk>("desk").hops().await, Ok(0));
+            }
+        };
+        tokio::join!(a.shutdown(), request);
     });
 }
 

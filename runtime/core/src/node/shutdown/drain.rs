@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::checkpoints::TASKS_DONE;
 use super::phases::Phase;
 use super::schedule::Limit;
 use super::{SHUTDOWN_GRACE, all_exited};
@@ -98,7 +99,7 @@ impl Node {
             || self.has_standby(&**cell)
     }
 
-    fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
+    pub(super) fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
         cell.core().supervision.is_exempt_from_drain.load(Ordering::Relaxed)
             || self.is_service(cell)
     }
@@ -205,12 +206,23 @@ impl Node {
         };
         let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
+        self.wait_at_checkpoint(TASKS_DONE).await;
 
-        let last_work = self.finish_and_hold_casts(self.finish_accepted_work());
+        let accepted_work = async {
+            self.finish_accepted_work().await;
+            if are_tasks_done {
+                self.wait_for_work_of_peers().await;
+            }
+        };
+        let last_work = self.finish_and_hold_casts(accepted_work);
         let is_work_done = self.drain_phase(Phase::Refuse, last_work).await;
         if is_work_done && !are_tasks_done {
             // The last jobs may have sent messages after the actors were quiet.
-            self.drain_phase(Phase::Refuse, self.until_program_is_quiet()).await;
+            let work_of_jobs = async {
+                self.until_program_is_quiet().await;
+                self.wait_for_work_of_peers().await;
+            };
+            self.drain_phase(Phase::Refuse, work_of_jobs).await;
         }
 
         // Singletons may still be here if the drain ran out of time. They begin to move now, instead of waiting for the
@@ -305,14 +317,16 @@ impl Node {
         first(finish, cut_off).await
     }
 
-    /// Names the nodes that owe an answer, for the log, if the drain waits for work on other nodes.
+    /// Names the nodes whose work the drain waits for, for the log.
     fn awaited_nodes(&self) -> Option<String> {
-        if !self.has_remote_work() {
+        let peers = if self.is_own_work_done() {
+            self.working_peers()
+        } else if self.has_remote_work() {
+            self.routing_peers().into_iter().filter(|peer| peer.awaited() > 0).collect()
+        } else {
             return None;
-        }
+        };
 
-        let mut peers = self.routing_peers();
-        peers.retain(|peer| peer.awaited() > 0);
         let names: Vec<_> = peers.iter().map(|peer| peer.instance().node.as_str()).collect();
         Some(names.join(", "))
     }

@@ -11,10 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::phases::Phase;
+use super::schedule::Limit;
 use crate::actor::cell::AnyCell;
 use crate::diagnostics::activity::Activity;
 use crate::drain::following::WorkToken;
-use crate::drain::quiescence::Scope;
+use crate::drain::quiescence::{Members, Scope};
 use crate::drain::work_tracking::Watch;
 use crate::node::Node;
 use crate::proto::stop::Schedule;
@@ -56,30 +57,32 @@ impl Node {
         self.ask_all(peers, |call| Header::HoldCasts { call }).await;
     }
 
-    /// Called before a parent stops its child. If the node has drained and the child has received messages since, the result waits
-    /// until their work is done, or the drain time is over.
+    /// Called before a parent stops its child. If the node has drained, and the child has received messages since or may still
+    /// receive some from other draining nodes, the result waits until their work is done, or the drain time is over.
     pub(crate) fn finish_late_casts(
         &self,
         child: &Arc<dyn AnyCell>,
     ) -> Option<impl Future<Output = ()> + use<>> {
-        let has_drained = self.is_draining() && self.is_closing();
-        if !has_drained
-            || child.activity().is_none_or(Activity::is_built_in)
-            || child.fill().len == 0
-        {
+        if !self.is_draining() || !self.is_closing() {
+            return None;
+        }
+
+        let is_singleton = child.core().handoff().is_some() && !self.is_exempt_from_drain(child);
+        let awaits_peers = is_singleton && self.has_draining_peers();
+        if !awaits_peers && !has_backlog(child) {
             return None;
         }
 
         let node = self.clone();
         let child = Arc::clone(child);
         Some(async move {
-            let members = || Some(node.tree_of(child.core()));
-            let end = || node.instant_of(Schedule::end_of_work);
-            first(
-                node.until_quiet(Scope::Owner, &members, end()),
-                node.state_waiters().until_due(end),
-            )
-            .await;
+            if awaits_peers {
+                node.wait_for_stops_of_peers().await;
+            }
+            if has_backlog(&child) {
+                let members = || Some(node.tree_of(child.core()));
+                node.within_drain_time(node.until_members_are_quiet(&members)).await;
+            }
         })
     }
 
@@ -87,6 +90,19 @@ impl Node {
     /// time is over.
     #[doc(hidden)]
     pub async fn finish_casts_to_keys(&self, kind: &str) {
+        let finish = async {
+            if self.has_draining_peers() {
+                // The local keys may pass their work on to other hosts.
+                self.until_keys_are_quiet(kind).await;
+                self.wait_for_stops_of_peers().await;
+            }
+            self.until_keys_are_quiet(kind).await;
+        };
+        self.within_drain_time(finish).await;
+        self.note_passed_receivers(1);
+    }
+
+    async fn until_keys_are_quiet(&self, kind: &str) {
         let members = || {
             let mut instances = self.actors();
             instances.retain(|cell| {
@@ -94,25 +110,44 @@ impl Node {
             });
             Some(self.with_descendants(instances))
         };
-        let end = || self.instant_of(Schedule::end_of_work);
 
-        let finish = async {
-            loop {
-                self.until_quiet(Scope::Owner, &members, end()).await;
-                // A cast to another host may be returned, or may cause a cast to this one.
-                if self.has_remote_work() {
-                    self.finish_remote_work().await;
-                    self.until_quiet(Scope::Owner, &members, end()).await;
-                }
-
-                if !self.has_queued_casts_for_keys(kind) {
-                    return;
-                }
-                self.state_waiters().until(|| !self.has_queued_casts_for_keys(kind)).await;
+        loop {
+            self.until_members_are_quiet(&members).await;
+            // A cast to another host may be returned, or may cause a cast to this one.
+            if self.has_remote_work() {
+                self.finish_remote_work().await;
+                self.until_members_are_quiet(&members).await;
             }
-        };
-        first(finish, self.state_waiters().until_due(end)).await;
+
+            if !self.has_queued_casts_for_keys(kind) {
+                return;
+            }
+            self.state_waiters().until(|| !self.has_queued_casts_for_keys(kind)).await;
+        }
     }
+
+    pub(super) async fn until_members_are_quiet(
+        &self,
+        list: &(dyn Fn() -> Option<Members> + Sync),
+    ) {
+        self.until_quiet(Scope::Owner, list, self.instant_of(Schedule::end_of_work)).await;
+    }
+
+    /// Abandons the wait when the drain time is over. If the node has finished its own work in time, late casts may use a part
+    /// of the reserve too, because a peer may have used up the drain time.
+    pub(super) async fn within_drain_time(&self, wait: impl Future<Output = ()>) {
+        let limit: Limit = if self.is_own_work_done() {
+            Schedule::end_of_late_casts
+        } else {
+            Schedule::end_of_work
+        };
+        first(wait, self.state_waiters().until_due(|| self.instant_of(limit))).await;
+    }
+}
+
+/// Whether an actor of the program has queued messages.
+fn has_backlog(cell: &Arc<dyn AnyCell>) -> bool {
+    !cell.activity().is_none_or(Activity::is_built_in) && cell.fill().len > 0
 }
 
 impl Peer {

@@ -41,6 +41,7 @@ fn requests_and_the_drain_share_one_reserve() {
     schedule.handle(secs(5), Input::Limited(secs(22)));
     schedule.handle(secs(5), Input::Begun(secs(30)));
     assert_eq!(limits(&schedule), [13, 18, 18, 27].map(secs));
+    assert_eq!(schedule.end_of_late_casts(), Some(Duration::from_millis(22_500)));
 }
 
 #[test]

@@ -96,6 +96,11 @@ impl State {
         self.rules.stops_concurrently() && !remaining.is_empty()
     }
 
+    /// Returns how many singletons and standbys an ordered shutdown has passed since the last call.
+    pub(crate) fn take_passed_singletons(&mut self) -> u64 {
+        std::mem::take(&mut self.passed_singletons)
+    }
+
     /// Stops the next children, or exits if none remain. `start_finished` is a child whose start has finished during
     /// the shutdown.
     pub(super) fn continue_shutdown(
@@ -123,6 +128,11 @@ impl State {
                 || self.children.get(key).is_some_and(|child| child.status.is_in_transition());
             if in_transition && !is_concurrent {
                 break;
+            }
+            if !is_concurrent
+                && self.children.get(key).is_some_and(|child| child.rules.has_cluster_name)
+            {
+                self.passed_singletons += 1;
             }
             if !in_transition {
                 self.mark_stopped(key, outbox);

@@ -32,14 +32,4 @@ impl SessionIngress {
     pub(super) fn on_flush(&self, call: CallRef) {
         self.peer.acknowledge(call);
     }
-
-    /// Replies once the routers have stopped casting to the peer's actors, which are about to stop.
-    pub(super) fn on_hold_casts(&self, call: CallRef) {
-        self.peer.on_hold_casts(&self.node, call);
-    }
-
-    /// Replies once no `RoutedCast` is in flight to the peer, which is about to close the session.
-    pub(super) fn on_farewell(&self, call: CallRef) {
-        self.peer.on_farewell(&self.node, call);
-    }
 }

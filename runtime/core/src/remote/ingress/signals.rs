@@ -56,6 +56,7 @@ impl SessionIngress {
             | Header::Followed { .. }
             | Header::AwaitCasts { .. }
             | Header::HoldCasts { .. }
+            | Header::Checkpoint { .. }
             | Header::SkipChildren { .. }
             | Header::ChildRemoved { .. }
             | Header::ChildName { .. }

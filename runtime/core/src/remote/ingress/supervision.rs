@@ -6,8 +6,6 @@
 //! - Messages to a name or a group wait while a supervisor restarts its actor. `ChildName`, `ChildRemoved` and
 //!   `IsGroupSupervised` let the nodes learn which names and groups have a supervisor.
 
-use std::time::Duration;
-
 use super::SessionIngress;
 use crate::reason::ExitReason;
 use crate::remote::wire::CallRef;
@@ -22,11 +20,6 @@ impl SessionIngress {
 
     pub(super) fn on_await_exit(&self, to: u64, call: CallRef) {
         self.node.on_await_exit(&self.peer, to, call);
-    }
-
-    /// Replies once the work that the peer's earlier casts have caused is done.
-    pub(super) fn on_await_casts(&self, call: CallRef, time_left: Duration) {
-        self.peer.on_await_casts(&self.node, call, time_left);
     }
 
     pub(super) fn on_await_children(&self, from: u64, is_stopping: bool, call: CallRef) {

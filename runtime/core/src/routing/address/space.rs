@@ -69,6 +69,11 @@ impl Space {
         }
     }
 
+    /// Whether the addresses are those of keyed actors or cluster names.
+    pub(in crate::routing) const fn is_cluster(&self) -> bool {
+        matches!(self, Self::Cluster(_))
+    }
+
     /// The name of the keyed actor type, if this is the space of one.
     pub(in crate::routing) fn kind(&self) -> Option<&str> {
         if let Self::Cluster(Namespace::Kind(kind)) = self { Some(kind) } else { None }

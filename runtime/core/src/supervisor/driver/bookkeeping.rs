@@ -26,9 +26,10 @@ impl Supervisor {
 
     /// Brings each feature up to date with the new state, before the step's outputs are performed.
     pub(super) fn sync_after_step(&mut self, child: Option<ChildKey>, cx: &Cx<Self>) {
-        // Let the supervisors below this one see that their tree is stopping.
+        // Let the supervisors below this one see that their tree is stopping, and let the node see how far it has come.
         if self.driver.state.is_shutting_down() {
             self.branch.note_stopping();
+            cx.node().note_passed_receivers(self.driver.state.take_passed_singletons());
         }
 
         // A singleton that has finished its work must not be started by another node.

@@ -1,0 +1,131 @@
+//! Keeps the nodes that drain at the same time in step, so that none stops an actor that the work of another still needs.
+//!
+//! A node announces each *checkpoint* that it reaches, and waits there for the other draining nodes. There is one:
+//! - before it refuses calls, so that it keeps serving while the others finish their requests and jobs;
+//! - at the end of its accepted work;
+//! - before the stop of each singleton and keyed actor type that has no node to move to. So nodes with the same supervision
+//!   tree stop those actors in the order in which a single node would.
+//!
+//! The waits cannot form a cycle, because the node with the lowest checkpoint waits for nobody. They end with the drain time.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use tokio::time::Instant;
+
+use super::schedule::Limit;
+use crate::node::Node;
+use crate::proto::stop::Schedule;
+use crate::remote::carrier::LaneKey;
+use crate::remote::peer::Peer;
+use crate::remote::wire::Header;
+use crate::routing::first::first;
+
+// The numbers of the checkpoints. Those of singletons and keyed actor types follow `WORK_DONE`.
+pub(super) const TASKS_DONE: u64 = 1;
+const WORK_DONE: u64 = 2;
+const ACTORS_STOPPED: u64 = u64::MAX;
+
+impl Node {
+    /// Called when the accepted work is done. Waits for that of the other draining nodes, and for what it has sent to this one.
+    pub(super) async fn wait_for_work_of_peers(&self) {
+        let has_draining_peers = self.has_draining_peers();
+        self.wait_at_checkpoint(WORK_DONE).await;
+        if has_draining_peers {
+            self.until_program_is_quiet().await;
+        }
+    }
+
+    /// Called before a singleton or a keyed actor type stops. Waits until the other draining nodes have come as far.
+    pub(super) async fn wait_for_stops_of_peers(&self) {
+        let number = WORK_DONE + 1 + self.0.progress.passed_receivers.load(SeqCst);
+        self.finish_work_for_peers().await;
+        self.wait_at_checkpoint(number).await;
+    }
+
+    /// Records that the shutdown has passed singletons or keyed actor types. Standbys count too, so that all nodes count alike.
+    pub(crate) fn note_passed_receivers(&self, count: u64) {
+        if self.is_closing() {
+            self.0.progress.passed_receivers.fetch_add(count, SeqCst);
+        }
+    }
+
+    /// Called when the program's actors have stopped. This node then needs no other.
+    pub(super) async fn pass_last_checkpoint(&self) {
+        self.finish_work_for_peers().await;
+        self.announce_checkpoint(ACTORS_STOPPED);
+    }
+
+    /// Waits for what the stopped actors have sent, because its receivers may stop after the next checkpoint.
+    async fn finish_work_for_peers(&self) {
+        let finish = async {
+            self.state_waiters().until(|| !self.has_queued_cluster_casts()).await;
+            if self.has_remote_work() {
+                self.finish_remote_work().await;
+            }
+        };
+        first(self.until_peers_reach(ACTORS_STOPPED), finish).await;
+    }
+
+    pub(super) async fn wait_at_checkpoint(&self, number: u64) {
+        self.announce_checkpoint(number);
+        self.until_peers_reach(number).await;
+    }
+
+    async fn until_peers_reach(&self, number: u64) {
+        let limit: Limit =
+            if number == TASKS_DONE { Schedule::end_of_admission } else { Schedule::end_of_work };
+        let due = || {
+            if self.peers_before(number).next().is_none() {
+                return Some(Instant::now());
+            }
+            self.instant_of(limit)
+        };
+        self.state_waiters().until_due(due).await;
+    }
+
+    fn announce_checkpoint(&self, number: u64) {
+        if self.own_peer().checkpoint.fetch_max(number, SeqCst) < number {
+            for peer in self.routing_peers() {
+                self.send_checkpoint(&peer);
+            }
+        }
+    }
+
+    /// Tells a peer the latest checkpoint, if this node has reached any.
+    pub(in crate::node) fn send_checkpoint(&self, peer: &Arc<Peer>) {
+        let number = self.own_peer().checkpoint.load(SeqCst);
+        if number >= TASKS_DONE && peer.knows_extended_headers() {
+            peer.send_notice(LaneKey::RETURNS, &Header::Checkpoint { number });
+        }
+    }
+
+    pub(crate) fn on_checkpoint(&self, peer: &Peer, number: u64) {
+        peer.checkpoint.fetch_max(number, SeqCst);
+        self.state_waiters().wake();
+    }
+
+    pub(super) fn has_draining_peers(&self) -> bool {
+        self.draining_peers().next().is_some()
+    }
+
+    /// Whether the drain has finished the accepted work of this node.
+    pub(super) fn is_own_work_done(&self) -> bool {
+        self.own_peer().checkpoint.load(SeqCst) >= WORK_DONE
+    }
+
+    /// Lists the draining peers that have not finished their accepted work.
+    pub(super) fn working_peers(&self) -> Vec<Arc<Peer>> {
+        self.peers_before(WORK_DONE).collect()
+    }
+
+    fn peers_before(&self, number: u64) -> impl Iterator<Item = Arc<Peer>> {
+        self.draining_peers().filter(move |peer| peer.checkpoint.load(SeqCst) < number)
+    }
+
+    /// Omits the nodes of release 0.1.4, which announce no checkpoints.
+    fn draining_peers(&self) -> impl Iterator<Item = Arc<Peer>> {
+        let peers = self.routing_peers().into_iter();
+        peers.filter(|peer| peer.is_leaving.load(SeqCst) && peer.knows_extended_headers())
+    }
+}

@@ -1,0 +1,79 @@
+//! The linked child of a keyed actor finishes its messages when a drain moves that actor.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate, supervise};
+use starlings_testing::World;
+use tokio::time::sleep;
+
+use super::Tally;
+
+struct Helper(Arc<Tally>);
+
+#[actor]
+impl Helper {
+    fn init(tally: Arc<Tally>) -> Self {
+        Self(tally)
+    }
+
+    #[cast]
+    async fn work(&self, time: Duration) {
+        sleep(time).await;
+        self.0.hops.fetch_add(1, SeqCst);
+    }
+}
+
+struct Front(Pid<Helper>);
+
+#[actor(name = "test.stopping.front_of_helper", spawnable = false)]
+impl Front {
+    async fn init(tally: Arc<Tally>, cx: &mut Cx<Self>) -> Self {
+        Self(cx.spawn::<Helper>(tally).linked().await.unwrap())
+    }
+
+    #[call]
+    fn submit(&self, time: Duration) {
+        self.0.work(time).unwrap();
+    }
+}
+
+const CALLS: u32 = 30;
+
+/// Drains the key's host while a peer calls the key. Each call must succeed. Returns how many the helpers have finished.
+async fn drain_under_load(world: &World, work: Duration) -> u32 {
+    let [a, b] = mesh(world, ["a", "b"], |builder| builder.drain_within(secs(15))).await;
+    let tally = Arc::<Tally>::default();
+    for node in [&a, &b] {
+        let tally = Arc::clone(&tally);
+        let fronts = Keyed::<Front>::by(move |_| Arc::clone(&tally)).shards(1);
+        supervise(node, fronts.into_child("fronts")).await;
+        sleep(secs(1)).await;
+    }
+
+    let front = b.keyed::<Front>("fronts").get("key");
+    assert_eq!(front.pid().await.unwrap().any().node(), a.name());
+    let load = async {
+        for _ in 0..CALLS {
+            front.submit(work).await.unwrap();
+            sleep(ms(50)).await;
+        }
+    };
+    tokio::join!(load, a.shutdown());
+
+    sleep(secs(20)).await;
+    tally.hops.load(SeqCst)
+}
+
+#[test]
+fn a_helper_finishes_its_backlog() {
+    simulate(async |world| assert_eq!(drain_under_load(&world, ms(200)).await, CALLS));
+}
+
+#[test]
+fn a_stuck_helper_makes_no_call_time_out() {
+    simulate(async |world| assert_eq!(drain_under_load(&world, secs(3600)).await, 0));
+}
