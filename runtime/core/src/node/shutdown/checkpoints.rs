@@ -1,10 +1,8 @@
 //! Keeps the nodes that drain at the same time in step, so that none stops an actor that the work of another still needs.
 //!
-//! A node announces each *checkpoint* that it reaches, and waits there for the other draining nodes. There is one:
-//! - before it refuses calls, so that it keeps serving while the others finish their requests and jobs;
-//! - at the end of its accepted work;
-//! - before the stop of each singleton and keyed actor type that has no node to move to. So nodes with the same supervision
-//!   tree stop those actors in the order in which a single node would.
+//! A node announces each *checkpoint* that it reaches, and waits there for the other draining nodes. The first checkpoint is the
+//! end of its accepted work. Another precedes the stop of each singleton and keyed actor type that has no node to move to. So
+//! nodes with the same supervision tree stop those actors in the order in which a single node would.
 //!
 //! The waits cannot form a cycle, because the node with the lowest checkpoint waits for nobody. They end with the drain time.
 
@@ -15,6 +13,7 @@ use tokio::time::Instant;
 
 use super::schedule::Limit;
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::proto::stop::Schedule;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -22,30 +21,45 @@ use crate::remote::wire::Header;
 use crate::routing::first::first;
 
 // The numbers of the checkpoints. Those of singletons and keyed actor types follow `WORK_DONE`.
-pub(super) const TASKS_DONE: u64 = 1;
-const WORK_DONE: u64 = 2;
+const WORK_DONE: u64 = 1;
 const ACTORS_STOPPED: u64 = u64::MAX;
 
 impl Node {
     /// Called when the accepted work is done. Waits for that of the other draining nodes, and for what it has sent to this one.
     pub(super) async fn wait_for_work_of_peers(&self) {
-        let has_draining_peers = self.has_draining_peers();
-        self.wait_at_checkpoint(WORK_DONE).await;
-        if has_draining_peers {
-            self.until_program_is_quiet().await;
+        self.announce_checkpoint(WORK_DONE);
+        if !self.has_draining_peers() {
+            return;
         }
+
+        // The wait may be long, and the actors that cannot move have no successors until it is over. So they serve meanwhile.
+        let is_serving = &self.0.progress.serves_while_waiting;
+        is_serving.store(true, SeqCst);
+        self.until_peers_reach(WORK_DONE, Schedule::end_of_admission).await;
+        is_serving.store(false, SeqCst);
+
+        self.until_peers_reach(WORK_DONE, Schedule::end_of_work).await;
+        self.finish_accepted_work().await;
     }
 
     /// Called before a singleton or a keyed actor type stops. Waits until the other draining nodes have come as far.
     pub(super) async fn wait_for_stops_of_peers(&self) {
         let number = WORK_DONE + 1 + self.0.progress.passed_receivers.load(SeqCst);
         self.finish_work_for_peers().await;
-        self.wait_at_checkpoint(number).await;
+        self.announce_checkpoint(number);
+        self.until_peers_reach(number, Schedule::end_of_work).await;
     }
 
-    /// Records that the shutdown has passed singletons or keyed actor types. Standbys count too, so that all nodes count alike.
-    pub(crate) fn note_passed_receivers(&self, count: u64) {
-        if self.is_closing() {
+    /// Records that a supervisor or a host has passed singletons or keyed actor types in its shutdown. All nodes must count
+    /// alike, so standbys count too, but nothing counts below a singleton or a keyed actor.
+    pub(crate) fn note_passed_receivers(&self, actor: &AnyPid, count: u64) {
+        if count == 0 || !self.is_closing() {
+            return;
+        }
+
+        let Some(cell) = self.cell_of(actor) else { return };
+        let mut lineage = self.ancestors_of(cell.core()).chain([cell]);
+        if lineage.all(|cell| cell.core().handoff().is_none()) {
             self.0.progress.passed_receivers.fetch_add(count, SeqCst);
         }
     }
@@ -64,17 +78,10 @@ impl Node {
                 self.finish_remote_work().await;
             }
         };
-        first(self.until_peers_reach(ACTORS_STOPPED), finish).await;
+        first(self.until_peers_reach(ACTORS_STOPPED, Schedule::end_of_work), finish).await;
     }
 
-    pub(super) async fn wait_at_checkpoint(&self, number: u64) {
-        self.announce_checkpoint(number);
-        self.until_peers_reach(number).await;
-    }
-
-    async fn until_peers_reach(&self, number: u64) {
-        let limit: Limit =
-            if number == TASKS_DONE { Schedule::end_of_admission } else { Schedule::end_of_work };
+    async fn until_peers_reach(&self, number: u64, limit: Limit) {
         let due = || {
             if self.peers_before(number).next().is_none() {
                 return Some(Instant::now());
@@ -95,7 +102,7 @@ impl Node {
     /// Tells a peer the latest checkpoint, if this node has reached any.
     pub(in crate::node) fn send_checkpoint(&self, peer: &Arc<Peer>) {
         let number = self.own_peer().checkpoint.load(SeqCst);
-        if number >= TASKS_DONE && peer.knows_extended_headers() {
+        if number >= WORK_DONE && peer.knows_extended_headers() {
             peer.send_notice(LaneKey::RETURNS, &Header::Checkpoint { number });
         }
     }

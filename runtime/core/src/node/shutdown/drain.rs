@@ -24,7 +24,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::checkpoints::TASKS_DONE;
 use super::phases::Phase;
 use super::schedule::Limit;
 use super::{SHUTDOWN_GRACE, all_exited};
@@ -94,6 +93,7 @@ impl Node {
     pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>, from: &Peer) -> bool {
         !self.0.progress.has_reached(Phase::Refuse)
             || !self.is_draining()
+            || self.0.progress.serves_while_waiting.load(Ordering::SeqCst)
             || from.is_leaving.load(Ordering::Acquire)
             || self.is_exempt_from_drain(cell)
             || self.has_standby(&**cell)
@@ -206,7 +206,6 @@ impl Node {
         };
         let are_tasks_done = self.drain_phase(Phase::Tasks, tasks).await;
         first_work.abort();
-        self.wait_at_checkpoint(TASKS_DONE).await;
 
         let accepted_work = async {
             self.finish_accepted_work().await;
@@ -333,7 +332,7 @@ impl Node {
 
     /// Waits until the program's actors are quiet, and then moves the singletons. A singleton accepts calls until it moves,
     /// so the singletons move earlier if other nodes keep giving them work.
-    async fn finish_accepted_work(&self) {
+    pub(super) async fn finish_accepted_work(&self) {
         // A call from another node may just have been accepted, and not be in its mailbox yet.
         self.timeout(POLL_INTERVAL, pending::<()>()).await;
 

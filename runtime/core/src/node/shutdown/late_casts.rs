@@ -18,6 +18,7 @@ use crate::drain::following::WorkToken;
 use crate::drain::quiescence::{Members, Scope};
 use crate::drain::work_tracking::Watch;
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::proto::stop::Schedule;
 use crate::remote::peer::Peer;
 use crate::remote::sender::current_actor;
@@ -89,7 +90,7 @@ impl Node {
     /// Called before the last hosts of a keyed actor type stop. Waits until the casts to its keys have been handled, or the drain
     /// time is over.
     #[doc(hidden)]
-    pub async fn finish_casts_to_keys(&self, kind: &str) {
+    pub async fn finish_casts_to_keys(&self, host: &AnyPid, kind: &str) {
         let finish = async {
             if self.has_draining_peers() {
                 // The local keys may pass their work on to other hosts.
@@ -99,7 +100,7 @@ impl Node {
             self.until_keys_are_quiet(kind).await;
         };
         self.within_drain_time(finish).await;
-        self.note_passed_receivers(1);
+        self.note_passed_receivers(host, 1);
     }
 
     async fn until_keys_are_quiet(&self, kind: &str) {

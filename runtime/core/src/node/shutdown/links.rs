@@ -17,6 +17,7 @@ use crate::drain::quiescence::{Members, busy_types};
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::links::Effect;
+use crate::proto::retry::RECHECK_INTERVAL;
 use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 
@@ -89,9 +90,10 @@ impl Node {
     async fn kill_if_stuck(&self, cell: Arc<dyn AnyCell>) {
         let running_handler = || cell.activity()?.handler_id();
         let mut exited = cell.core().when_exited();
+        let time = self.grace_period(SHUTDOWN_GRACE).max(RECHECK_INTERVAL);
         loop {
             let before = running_handler();
-            if self.timeout(SHUTDOWN_GRACE, &mut exited).await.is_some() {
+            if self.timeout(time, &mut exited).await.is_some() {
                 return;
             }
             if before.is_some() && running_handler() == before {

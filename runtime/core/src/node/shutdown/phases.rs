@@ -8,7 +8,7 @@
 //! - If the whole shutdown reaches its *deadline*, the remaining actors are killed.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -84,6 +84,8 @@ pub(in crate::node) struct Progress {
     pub(in crate::node) origin: OnceLock<Instant>,
     /// How many singletons and keyed actor types the shutdown has passed, which numbers its [checkpoints](super::checkpoints).
     pub(super) passed_receivers: AtomicU64,
+    /// Whether the node accepts calls again in [`Phase::Refuse`], because it only waits for the work of other nodes.
+    pub(super) serves_while_waiting: AtomicBool,
 }
 
 impl Progress {

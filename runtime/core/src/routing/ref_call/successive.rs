@@ -210,6 +210,7 @@ fn explain(
 /// Sends the first call to a key through its host, and returns that host. Returns `None` if nothing was sent.
 fn relay(router: &Router, call: &mut dyn AnyCall, timeout: Duration) -> Option<AnyPid> {
     router.check_type(call.message().actor_type(), None).ok()?;
+    refuse_if_ancestor(router, None).ok()?;
     let request = router.relay(call.message())?;
     if call.send_relayed(&request, timeout) { Some(request.host) } else { None }
 }

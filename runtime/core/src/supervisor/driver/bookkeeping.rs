@@ -29,7 +29,8 @@ impl Supervisor {
         // Let the supervisors below this one see that their tree is stopping, and let the node see how far it has come.
         if self.driver.state.is_shutting_down() {
             self.branch.note_stopping();
-            cx.node().note_passed_receivers(self.driver.state.take_passed_singletons());
+            let passed = self.driver.state.take_passed_singletons();
+            cx.node().note_passed_receivers(cx.pid().any(), passed);
         }
 
         // A singleton that has finished its work must not be started by another node.

@@ -21,8 +21,10 @@ impl Helper {
     }
 
     #[cast]
-    async fn work(&self, time: Duration) {
+    async fn work(&self, time: Duration, cx: &mut Cx<Self>) {
         sleep(time).await;
+        // While the parent exits, this must fail at once, because its successor waits for this actor.
+        let _ = front_on(cx.node()).helper_exists().await;
         self.0.hops.fetch_add(1, SeqCst);
     }
 }
@@ -39,12 +41,21 @@ impl Front {
     fn submit(&self, time: Duration) {
         self.0.work(time).unwrap();
     }
+
+    #[call]
+    fn helper_exists(&self, cx: &mut Cx<Self>) -> bool {
+        cx.node().is_alive(self.0.any())
+    }
+}
+
+fn front_on(node: &Node) -> Ref<Front> {
+    node.keyed("fronts").get("key")
 }
 
 const CALLS: u32 = 30;
 
 /// Drains the key's host while a peer calls the key. Each call must succeed. Returns how many the helpers have finished.
-async fn drain_under_load(world: &World, work: Duration) -> u32 {
+async fn drain_under_load(world: &World, work: Duration, deadline: Duration) -> u32 {
     let [a, b] = mesh(world, ["a", "b"], |builder| builder.drain_within(secs(15))).await;
     let tally = Arc::<Tally>::default();
     for node in [&a, &b] {
@@ -54,7 +65,7 @@ async fn drain_under_load(world: &World, work: Duration) -> u32 {
         sleep(secs(1)).await;
     }
 
-    let front = b.keyed::<Front>("fronts").get("key");
+    let front = front_on(&b);
     assert_eq!(front.pid().await.unwrap().any().node(), a.name());
     let load = async {
         for _ in 0..CALLS {
@@ -62,7 +73,8 @@ async fn drain_under_load(world: &World, work: Duration) -> u32 {
             sleep(ms(50)).await;
         }
     };
-    tokio::join!(load, a.shutdown());
+    tokio::join!(load, a.shutdown_within(deadline));
+    assert_eq!(a.late_phase(), None);
 
     sleep(secs(20)).await;
     tally.hops.load(SeqCst)
@@ -70,10 +82,12 @@ async fn drain_under_load(world: &World, work: Duration) -> u32 {
 
 #[test]
 fn a_helper_finishes_its_backlog() {
-    simulate(async |world| assert_eq!(drain_under_load(&world, ms(200)).await, CALLS));
+    simulate(async |world| assert_eq!(drain_under_load(&world, ms(200), secs(30)).await, CALLS));
 }
 
 #[test]
-fn a_stuck_helper_makes_no_call_time_out() {
-    simulate(async |world| assert_eq!(drain_under_load(&world, secs(3600)).await, 0));
+fn a_stuck_helper_makes_no_call_time_out_and_no_shutdown_late() {
+    for deadline in [3, 4, 5, 30].map(secs) {
+        simulate(async |world| assert_eq!(drain_under_load(&world, secs(3600), deadline).await, 0));
+    }
 }

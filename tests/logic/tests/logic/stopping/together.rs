@@ -9,7 +9,7 @@ use starlings::supervision::ChildSpec;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use starlings_testing::World;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Tally, time_of};
 
@@ -137,7 +137,11 @@ fn singletons_on_different_nodes_stop_in_the_reverse_order_of_their_tree() {
         let start_tree = async |node: &Node| {
             let source = spec::<Source>(Some(node.names().get("sink"))).id("source");
             let tree = Supervisor::one_for_one().child(singleton_sink(&tally));
-            let supervisor = tree.child(source.cluster_name("source")).start(node).await.unwrap();
+            // Only one node runs the keys below this singleton, which must not put the nodes out of step.
+            let branch = Supervisor::one_for_one().child(keyed_sinks("nested", &tally));
+            let branch = branch.into_child("branch").cluster_name("branch");
+            let tree = tree.child(source.cluster_name("source")).child(branch);
+            let supervisor = tree.start(node).await.unwrap();
             sleep(secs(1)).await;
             supervisor
         };
@@ -165,7 +169,7 @@ fn a_node_serves_while_it_waits_for_a_stuck_peer_and_keeps_time_for_its_own_acto
         let source = spec::<Source>(Some(a.names().get("sink")));
         let tree = Supervisor::one_for_one().child(singleton_sink(&tally)).child(source);
         tree.start(&a).await.unwrap();
-        b.spawn::<Source>(None).await.unwrap().nap(secs(3600)).unwrap();
+        b.spawn::<Source>(None).await.unwrap().work(3600, b.names().get("sink")).unwrap();
 
         let call = async {
             sleep(secs(3)).await;
@@ -175,5 +179,29 @@ fn a_node_serves_while_it_waits_for_a_stuck_peer_and_keeps_time_for_its_own_acto
 
         assert_eq!(tally.hops.load(SeqCst), 2);
         assert!(took < secs(17), "{took:?}");
+    });
+}
+
+#[test]
+fn a_waiting_node_takes_its_shards_back_if_the_busy_peer_is_killed() {
+    simulate(async |world| {
+        let [a, b, _c] = cluster(&world).await;
+        let tally = Arc::default();
+        for node in [&a, &b] {
+            let source = spec::<Source>(Some(node.keyed("sinks").get("key")));
+            let tree = Supervisor::one_for_one().child(keyed_sinks("sinks", &tally)).child(source);
+            tree.start(node).await.unwrap();
+            sleep(secs(1)).await;
+        }
+        b.spawn::<Source>(None).await.unwrap().nap(secs(4)).unwrap();
+
+        let stop_and_kill = async {
+            timeout(secs(1), b.shutdown()).await.unwrap_err();
+            world.kill(&b);
+        };
+        let (took, ()) = tokio::join!(time_of(a.shutdown()), stop_and_kill);
+
+        assert_eq!(tally.hops.load(SeqCst), 2);
+        assert!(took < secs(5), "{took:?}");
     });
 }
