@@ -8,6 +8,7 @@ pub(crate) mod child_exits;
 pub(crate) mod context;
 pub(crate) mod events;
 mod group_notice;
+mod helpers;
 pub(crate) mod lifecycle;
 mod message_loop;
 pub mod returned;

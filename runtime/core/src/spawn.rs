@@ -93,6 +93,10 @@ impl<A: Actor> Spawn<A> {
     ///
     /// An exiting parent waits for the child before its own exit is reported and its names are freed. After 5 s it stops
     /// waiting, without killing the child. If the child is a supervisor, the parent waits until that has stopped its children.
+    ///
+    /// If the parent is a keyed actor or a singleton that moves, a child on the same node finishes its messages and runs `terminate`
+    /// within the parent's `shutdown` time, or 5 s for a singleton. It is killed if its backlog does not shrink for 2.5 s, and at
+    /// once if the parent is passivated. Use [`Cx::child`] for a child whose work must finish.
     pub fn linked(mut self) -> Self {
         self.options.link = true;
         self

@@ -69,8 +69,8 @@ impl Node {
         let core = cell.core();
         let Some(Linger { reason, children }) = core.begin_lingering() else { return };
         cell.close_mailbox();
-        if reason == ExitReason::Shutdown && self.is_draining() {
-            Box::pin(self.let_helpers_finish(core, children.local.iter().copied().collect())).await;
+        if reason == ExitReason::Shutdown {
+            Box::pin(self.let_helpers_finish(core, &children)).await;
         }
 
         let exiting = self.signal_children(core.pid(), children.local, &reason);
@@ -97,7 +97,7 @@ impl Node {
     }
 
     /// Fails the unanswered calls to a lingering actor, and to the ancestors that are waiting for it.
-    pub(crate) fn release_callers(&self, core: &Core) {
+    pub(super) fn release_callers(&self, core: &Core) {
         core.release_callers();
         for ancestor in self.ancestors_of(core) {
             let is_lingering = ancestor.core().release_callers();

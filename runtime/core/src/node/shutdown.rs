@@ -305,7 +305,7 @@ impl Drop for ShutdownGuard {
 }
 
 /// Resolves when all these actors have exited. They are observed from the time of this call, not from the first poll.
-pub(super) fn all_exited(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
+pub(crate) fn all_exited(cells: &[Arc<dyn AnyCell>]) -> impl Future<Output = ()> + use<> {
     let exits: Vec<_> = cells.iter().map(|cell| cell.core().when_exited()).collect();
     async move {
         for exit in exits {

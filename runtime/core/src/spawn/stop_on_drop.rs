@@ -14,6 +14,9 @@ impl<A: Referable> Spawn<A> {
     /// `Shutdown`. Pids, names and groups do not keep it running. As with an `Arc`, actors that own each other never stop.
     /// Nor does an actor whose work never ends, such as a [`Cx::then`](crate::Cx::then) that always starts another.
     ///
+    /// A node's shutdown stops it at the same time as the top supervisors. If the `terminate` of another actor needs it, use
+    /// [`Cx::child`](crate::Cx::child) instead.
+    ///
     /// The `Ref` cannot be sent to another node. An actor on another node keeps running if this node is lost, or cannot
     /// reach it at the time of the drop.
     ///

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Exit, Handoff, Phase, State, Stop};
+use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::hosting::keyed_start::Notice;
 use crate::node::Node;
 use crate::node::timers::saturating_add;
@@ -128,6 +129,23 @@ impl Handoff {
         let state = self.state.lock();
         let stop = state.stop.as_ref()?;
         Some(stop.terminate_time.saturating_sub(stop.asked_at.elapsed()))
+    }
+
+    /// How much longer the linked descendants of an instance that moves may run: they share its time for `terminate`. Returns
+    /// `None` if it does not move, or if its successor is already running.
+    pub(crate) fn time_for_helpers(&self) -> Option<Duration> {
+        let mut state = self.state.lock();
+        let whole_time = state.stop.as_ref()?.terminate_time;
+        if state.is_superseded || state.is_idle {
+            return None;
+        }
+
+        let terminate_by = state.exit().and_then(|exit| exit.terminate_by);
+        let time_left =
+            terminate_by.map_or(whole_time, |by| by.saturating_duration_since(Instant::now()));
+        // A singleton has the time of its node's whole drain, which its callers would not outlast.
+        let is_singleton = self.host.get().is_none();
+        Some(if is_singleton { time_left.min(CALL_TIMEOUT_DEFAULT) } else { time_left })
     }
 
     /// How much time a keyed instance has left to exit: the rest of its time for messages, and then its `shutdown` time.

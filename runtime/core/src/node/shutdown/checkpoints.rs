@@ -4,14 +4,17 @@
 //! end of its accepted work. Another precedes the stop of each singleton and keyed actor type that has no node to move to. So
 //! nodes with the same supervision tree stop those actors in the order in which a single node would.
 //!
-//! The waits cannot form a cycle, because the node with the lowest checkpoint waits for nobody. They end with the drain time.
+//! The waits cannot form a cycle, because the node with the lowest checkpoint waits for nobody. The `Schedule` limits them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::time::Instant;
 
+use super::late_casts::has_backlog;
 use super::schedule::Limit;
+use crate::actor::cell::AnyCell;
+use crate::diagnostics::activity::Activity;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::proto::stop::Schedule;
@@ -42,12 +45,19 @@ impl Node {
         self.finish_accepted_work().await;
     }
 
+    /// Called at the end of the drain. If that has cut off only requests, the actors have still finished their work.
+    pub(super) fn announce_if_actors_are_idle(&self) {
+        if !self.is_own_work_done() && !self.program_actors().iter().any(is_working) {
+            self.announce_checkpoint(WORK_DONE);
+        }
+    }
+
     /// Called before a singleton or a keyed actor type stops. Waits until the other draining nodes have come as far.
     pub(super) async fn wait_for_stops_of_peers(&self) {
         let number = WORK_DONE + 1 + self.0.progress.passed_receivers.load(SeqCst);
         self.finish_work_for_peers().await;
         self.announce_checkpoint(number);
-        self.until_peers_reach(number, Schedule::end_of_work).await;
+        self.until_peers_reach(number, self.limit_of_late_casts()).await;
     }
 
     /// Records that a supervisor or a host has passed singletons or keyed actor types in its shutdown. All nodes must count
@@ -78,7 +88,7 @@ impl Node {
                 self.finish_remote_work().await;
             }
         };
-        first(self.until_peers_reach(ACTORS_STOPPED, Schedule::end_of_work), finish).await;
+        first(self.until_peers_reach(ACTORS_STOPPED, self.limit_of_late_casts()), finish).await;
     }
 
     async fn until_peers_reach(&self, number: u64, limit: Limit) {
@@ -135,4 +145,12 @@ impl Node {
         let peers = self.routing_peers().into_iter();
         peers.filter(|peer| peer.is_leaving.load(SeqCst) && peer.knows_extended_headers())
     }
+}
+
+/// Whether an actor of the program has queued messages, or is handling anything but a periodic timer.
+fn is_working(cell: &Arc<dyn AnyCell>) -> bool {
+    let is_handling = |activity: &Activity| {
+        activity.handler_id().is_some() && !activity.is_built_in() && !activity.is_handling_tick()
+    };
+    has_backlog(cell) || cell.activity().is_some_and(is_handling)
 }

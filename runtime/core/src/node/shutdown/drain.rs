@@ -224,6 +224,8 @@ impl Node {
             self.drain_phase(Phase::Refuse, work_of_jobs).await;
         }
 
+        self.announce_if_actors_are_idle();
+
         // Singletons may still be here if the drain ran out of time. They begin to move now, instead of waiting for the
         // actors that the shutdown stops before them.
         let mut singletons = self.movable_singletons();

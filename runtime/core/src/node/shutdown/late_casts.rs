@@ -127,27 +127,28 @@ impl Node {
         }
     }
 
-    pub(super) async fn until_members_are_quiet(
+    pub(crate) async fn until_members_are_quiet(
         &self,
         list: &(dyn Fn() -> Option<Members> + Sync),
     ) {
         self.until_quiet(Scope::Owner, list, self.instant_of(Schedule::end_of_work)).await;
     }
 
-    /// Abandons the wait when the drain time is over. If the node has finished its own work in time, late casts may use a part
-    /// of the reserve too, because a peer may have used up the drain time.
-    pub(super) async fn within_drain_time(&self, wait: impl Future<Output = ()>) {
-        let limit: Limit = if self.is_own_work_done() {
-            Schedule::end_of_late_casts
-        } else {
-            Schedule::end_of_work
-        };
-        first(wait, self.state_waiters().until_due(|| self.instant_of(limit))).await;
+    /// Abandons the wait at the [`Node::limit_of_late_casts`].
+    async fn within_drain_time(&self, wait: impl Future<Output = ()>) {
+        let end = || self.instant_of(self.limit_of_late_casts());
+        first(wait, self.state_waiters().until_due(end)).await;
+    }
+
+    /// A peer or an endless request may use up the drain time. Late casts then get a part of the reserve, which a backlog that the
+    /// drain has cut off does not get.
+    pub(super) fn limit_of_late_casts(&self) -> Limit {
+        if self.is_own_work_done() { Schedule::end_of_late_casts } else { Schedule::end_of_work }
     }
 }
 
 /// Whether an actor of the program has queued messages.
-fn has_backlog(cell: &Arc<dyn AnyCell>) -> bool {
+pub(super) fn has_backlog(cell: &Arc<dyn AnyCell>) -> bool {
     !cell.activity().is_none_or(Activity::is_built_in) && cell.fill().len > 0
 }
 

@@ -1,4 +1,4 @@
-//! The linked child of a keyed actor finishes its messages when a drain moves that actor.
+//! The linked child of a keyed actor finishes its messages and runs `terminate` when that actor moves.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -27,6 +27,10 @@ impl Helper {
         let _ = front_on(cx.node()).helper_exists().await;
         self.0.hops.fetch_add(1, SeqCst);
     }
+
+    fn terminate(&mut self, _: &ExitReason) {
+        self.0.terminated.fetch_add(1, SeqCst);
+    }
 }
 
 struct Front(Pid<Helper>);
@@ -54,8 +58,8 @@ fn front_on(node: &Node) -> Ref<Front> {
 
 const CALLS: u32 = 30;
 
-/// Drains the key's host while a peer calls the key. Each call must succeed. Returns how many the helpers have finished.
-async fn drain_under_load(world: &World, work: Duration, deadline: Duration) -> u32 {
+/// Drains the key's host while a peer calls the key. Each call must succeed.
+async fn drain_under_load(world: &World, work: Duration, deadline: Duration) -> Arc<Tally> {
     let [a, b] = mesh(world, ["a", "b"], |builder| builder.drain_within(secs(15))).await;
     let tally = Arc::<Tally>::default();
     for node in [&a, &b] {
@@ -77,17 +81,32 @@ async fn drain_under_load(world: &World, work: Duration, deadline: Duration) -> 
     assert_eq!(a.late_phase(), None);
 
     sleep(secs(20)).await;
-    tally.hops.load(SeqCst)
+    tally
 }
 
 #[test]
-fn a_helper_finishes_its_backlog() {
-    simulate(async |world| assert_eq!(drain_under_load(&world, ms(200), secs(30)).await, CALLS));
+fn a_helper_finishes_its_backlog_and_terminates() {
+    simulate(async |world| {
+        let tally = drain_under_load(&world, ms(200), secs(30)).await;
+        assert_eq!(tally.hops.load(SeqCst), CALLS);
+        assert_eq!(tally.terminated.load(SeqCst), 1);
+    });
 }
 
 #[test]
 fn a_stuck_helper_makes_no_call_time_out_and_no_shutdown_late() {
     for deadline in [3, 4, 5, 30].map(secs) {
-        simulate(async |world| assert_eq!(drain_under_load(&world, secs(3600), deadline).await, 0));
+        simulate(async |world| {
+            let tally = drain_under_load(&world, secs(3600), deadline).await;
+            assert_eq!(tally.hops.load(SeqCst), 0);
+        });
     }
+}
+
+#[test]
+fn a_long_backlog_makes_no_call_time_out() {
+    simulate(async |world| {
+        let tally = drain_under_load(&world, secs(2), secs(30)).await;
+        assert!(tally.hops.load(SeqCst) > 0);
+    });
 }

@@ -148,8 +148,10 @@ fn singletons_on_different_nodes_stop_in_the_reverse_order_of_their_tree() {
         let on_a = start_tree(&a).await;
         start_tree(&b).await;
 
-        // The sink stays on `a`, and the source moves to `b`.
-        on_a.terminate_child("source".into()).await.unwrap().unwrap();
+        // The sink stays on `a`, and the others move to `b`.
+        for id in ["branch", "source"] {
+            on_a.terminate_child(id.into()).await.unwrap().unwrap();
+        }
         sleep(secs(1)).await;
         let source = b.names().get::<Source>("source").pid().await.unwrap();
         assert_eq!(source.any().node(), b.name());
@@ -158,6 +160,21 @@ fn singletons_on_different_nodes_stop_in_the_reverse_order_of_their_tree() {
         let took = stop_both(&a, &b).await;
         assert_eq!(tally.hops.load(SeqCst), 2);
         assert!(took < secs(3), "{took:?}");
+    });
+}
+
+#[test]
+fn endless_requests_leave_time_for_what_a_terminate_sends() {
+    simulate(async |world| {
+        let [a, b, _c] = cluster(&world).await;
+        let tally = Arc::default();
+        supervise(&a, singleton_sink(&tally)).await;
+        supervise(&b, spec::<Source>(Some(b.names().get("sink")))).await;
+        sleep(secs(1)).await;
+
+        let _requests = [a.drain_with_requests(), b.drain_with_requests()];
+        stop_both(&a, &b).await;
+        assert_eq!(tally.hops.load(SeqCst), 2);
     });
 }
 
