@@ -156,7 +156,7 @@ impl Supervisor {
 
         let Some(names) = cx.node().registry() else { return false };
         let Some(sight) = self.observe_name(key, names, cx) else { return false };
-        if cx.node().is_past_requests(Phase::Move) && !self.owes_outcome(key) {
+        if self.must_leave_election(key, names, cx) && !self.owes_outcome(key) {
             self.withdraw_candidacy(key);
             return false;
         }
@@ -187,6 +187,25 @@ impl Supervisor {
             return false;
         }
         is_elected
+    }
+
+    /// Whether the node's shutdown ends this candidacy. A draining node remains a last resort if all candidates drain, because the
+    /// singleton may have begun to move here, and their accepted work needs it.
+    fn must_leave_election(&self, key: ChildKey, names: &dyn RegistryPort, cx: &Cx<Self>) -> bool {
+        let node = cx.node();
+        if !node.is_past_requests(Phase::Move) {
+            return false;
+        }
+        if node.is_closing() || self.election.standing(key) != Some(Standing::Ready) {
+            return true;
+        }
+
+        let Some(watched) = self.watched_names.get(&key) else { return true };
+        let candidates = names.candidates(node, &watched.name);
+        let all_drain = candidates.iter().all(|(other, _)| node.bind(other).is_on_leaving_node());
+        // If the drain has taken this supervisor off the list, the others would not wait for its turn.
+        let is_listed = candidates.iter().any(|(other, _)| other == self.reports.supervisor());
+        !(all_drain && is_listed)
     }
 
     /// Looks up a child's cluster name in the registry. Returns `None` if this supervisor is not a candidate for it.

@@ -404,6 +404,7 @@ impl Node {
         }
 
         let end = Instant::now() + HAND_ON_WAIT_MAX;
+        let successor_wait = self.grace_period(SUCCESSOR_WAIT_MAX);
         let mut unwanted_since = None;
         let due = || {
             if registry.count_values(self) == 0 {
@@ -414,7 +415,7 @@ impl Node {
                 return Some(end);
             }
             let since = *unwanted_since.get_or_insert_with(Instant::now);
-            Some(end.min(since + SUCCESSOR_WAIT_MAX))
+            Some(end.min(since + successor_wait))
         };
         self.state_waiters().until_due(due).await;
     }

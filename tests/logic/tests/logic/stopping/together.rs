@@ -222,3 +222,66 @@ fn a_waiting_node_takes_its_shards_back_if_the_busy_peer_is_killed() {
         assert!(took < secs(5), "{took:?}");
     });
 }
+
+#[test]
+fn a_standby_takes_over_although_its_node_has_begun_to_drain_during_the_move() {
+    simulate(async |world| {
+        let [a, b, c] = cluster(&world).await;
+        let tally = Arc::default();
+        supervise(&c, singleton_sink(&tally)).await;
+        for node in [&a, &b] {
+            let source = spec::<Source>(Some(node.names().get("sink")));
+            supervise(node, source.cluster_name("source")).await;
+            sleep(secs(1)).await;
+        }
+
+        let stop_standby = async {
+            // The singleton is in its `terminate` by then.
+            sleep(ms(600)).await;
+            b.names().get::<Source>("source").work(1, b.names().get("sink")).unwrap();
+            b.shutdown().await;
+        };
+        tokio::join!(a.shutdown(), stop_standby);
+        c.shutdown().await;
+
+        // One cast comes from the work, and two from the `terminate` of each instance.
+        assert_eq!(tally.hops.load(SeqCst), 5);
+    });
+}
+
+/// Counts its running instances in `hops`.
+struct Unique(Arc<Tally>);
+
+#[actor(name = "test.stopping.together.unique", spawnable = false)]
+impl Unique {
+    fn init(tally: Arc<Tally>) -> Self {
+        assert_eq!(tally.hops.fetch_add(1, SeqCst), 0, "two instances run at once");
+        Self(tally)
+    }
+
+    async fn terminate(&mut self, _: &ExitReason) {
+        sleep(secs(1)).await;
+        self.0.hops.fetch_sub(1, SeqCst);
+    }
+}
+
+#[test]
+fn only_one_of_two_draining_standbys_takes_over() {
+    for [delay_of_b, delay_of_c] in [[0, 700], [700, 0], [700, 700]] {
+        simulate(async |world| {
+            let [a, b, c] = cluster(&world).await;
+            let tally = Arc::<Tally>::default();
+            for node in [&a, &b, &c] {
+                supervise(node, spec::<Unique>(Arc::clone(&tally)).cluster_name("unique")).await;
+                sleep(secs(1)).await;
+            }
+
+            let stop = async |node: &Node, delay| {
+                sleep(ms(delay)).await;
+                node.shutdown().await;
+            };
+            tokio::join!(a.shutdown(), stop(&b, delay_of_b), stop(&c, delay_of_c));
+            assert_eq!(tally.hops.load(SeqCst), 0);
+        });
+    }
+}
