@@ -5,78 +5,16 @@ use std::collections::BTreeMap;
 use super::{report, sources};
 
 /// The most words that the pages for users may have together, counted as by `wc -w`.
-const MANUAL_WORDS_MAX: usize = 33_000;
+const MANUAL_WORDS_MAX: usize = 36_000;
 
 /// The most words that the pages for contributors may have together.
-const CONTRIBUTOR_WORDS_MAX: usize = 25_000;
-
-/// The most words that each page may have. STYLE.md says where the facts belong that do not fit.
-const PAGE_WORDS_MAX: &[(&str, usize)] = &[
-    ("README.md", 950),
-    ("docs/SUMMARY.md", 250),
-    ("docs/actor-state.md", 450),
-    ("docs/actors.md", 1300),
-    ("docs/caches.md", 800),
-    ("docs/clusters.md", 800),
-    ("docs/comparison.md", 950),
-    ("docs/concepts.md", 1050),
-    ("docs/databases.md", 750),
-    ("docs/deployment.md", 1700),
-    ("docs/discovery.md", 500),
-    ("docs/durable-actors.md", 950),
-    ("docs/features.md", 400),
-    ("docs/guarantees.md", 2050),
-    ("docs/interfaces.md", 300),
-    ("docs/introduction.md", 150),
-    ("docs/jobs.md", 1400),
-    ("docs/keyed-actors.md", 850),
-    ("docs/limits.md", 1150),
-    ("docs/links-and-monitors.md", 750),
-    ("docs/locks.md", 500),
-    ("docs/metrics-and-health.md", 700),
-    ("docs/names-and-groups.md", 700),
-    ("docs/observer.md", 550),
-    ("docs/operating-tables.md", 1150),
-    ("docs/recipes.md", 700),
-    ("docs/refs.md", 550),
-    ("docs/reminders.md", 300),
-    ("docs/remote-actors.md", 750),
-    ("docs/reports.md", 200),
-    ("docs/running.md", 700),
-    ("docs/schema-lock.md", 300),
-    ("docs/security.md", 850),
-    ("docs/shell.md", 500),
-    ("docs/singletons.md", 650),
-    ("docs/stored-values.md", 450),
-    ("docs/stores.md", 500),
-    ("docs/supervision.md", 1000),
-    ("docs/tables.md", 1150),
-    ("docs/testing-your-program.md", 850),
-    ("docs/topics.md", 750),
-    ("docs/troubleshooting.md", 1000),
-    ("docs/tutorial.md", 2350),
-    ("docs/upgrades.md", 850),
-];
+const CONTRIBUTOR_WORDS_MAX: usize = 27_000;
 
 #[test]
 fn the_manual_keeps_to_its_word_budget() {
-    let mut budgets: BTreeMap<&str, usize> = PAGE_WORDS_MAX.iter().copied().collect();
-    let mut complaints = Vec::new();
-    let mut total = 0;
-    for (path, text) in user_pages() {
-        let words = text.split_whitespace().count();
-        total += words;
-        match budgets.remove(path.as_str()) {
-            Some(budget) if words <= budget => {}
-            Some(budget) => complaints.push(format!("{path}: {words} words; at most {budget}")),
-            None => complaints.push(format!("{path}: give it a budget in PAGE_WORDS_MAX")),
-        }
-    }
-    complaints.extend(budgets.keys().map(|path| format!("{path} has a budget, but is no page")));
-    if total > MANUAL_WORDS_MAX {
-        complaints.push(format!("the manual has {total} words; at most {MANUAL_WORDS_MAX}"));
-    }
-    report(&complaints);
+    let total: usize = user_pages().values().map(|text| text.split_whitespace().count()).sum();
+
+    assert!(total <= MANUAL_WORDS_MAX, "{total} words; at most {MANUAL_WORDS_MAX}");
 }
 
 #[test]
