@@ -40,7 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // These writes happen before the nodes are connected, and are merged when they connect.
     here.put("user:1", &Session { user: "ada".to_owned(), visits: 1 })?;
     there.put("user:2", &Session { user: "bob".to_owned(), visits: 7 })?;
-    a.connect(b.name(), b.address().as_deref()).await?;
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
     until(SOON, async || here.len() == 2 && there.len() == 2).await?;
     println!("both replicas hold {:?}", here.keys());
 

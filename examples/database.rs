@@ -30,7 +30,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let () = redis.set("tea", 7).await?;
 
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
-    a.connect(b.name(), b.address().as_deref()).await?;
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
     let here = a.open_cache("prices").max_entries(10_000).await?;
     let there = b.open_cache("prices").max_entries(10_000).await?;
 

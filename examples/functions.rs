@@ -63,7 +63,7 @@ async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let nodes = [start("a@localhost").await?, start("b@localhost").await?];
     let [a, b] = &nodes;
-    a.connect(b.name(), b.address().as_deref()).await?;
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
 
     let there = a.on(b.name());
     let price = there.run(total, (vec![30, 20], 8)).await?;

@@ -1,4 +1,4 @@
-//! Process groups: workers on two nodes join one group. A caller can pick one member, or call all of them at once.
+//! Process groups: workers on two nodes join one group. A caller can address one member, or all of them at once.
 
 use starlings::prelude::*;
 use starlings::{Change, GroupEvent, Pick};
@@ -47,16 +47,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         // The worker joins the group as it starts. Use `groups().join` for an actor that is already running.
         node.spawn::<Worker>(()).group("workers").await?;
     }
-    // When `connect` returns, each node knows the other's groups.
-    a.connect(b.name(), b.address().as_deref()).await?;
+    // Once they are connected, each node knows the other's groups.
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
     let groups = a.groups();
-    println!("members: {:?}", groups.members("workers"));
+    println!("members: {:?}", groups.member_refs::<Worker>("workers"));
 
     // The same key selects the same worker on every node.
     for customer in ["ada", "bob", "cleo"] {
-        let worker =
-            groups.pick_as::<Worker>("workers", Pick::ByKey(customer)).ok_or("no member")?;
-        println!("{customer} is served by {worker}, as its job {}", worker.work(1).await?);
+        let worker = groups.get::<Worker>("workers", Pick::ByKey(customer));
+        let job = worker.work(1).await?;
+        println!("{customer} is served by {}, as its job {job}", worker.pid().await?);
     }
     for (worker, answer) in groups.call_all("workers", |worker: &Pid<Worker>| worker.work(1)).await
     {
@@ -66,11 +66,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("sent to {} nodes", groups.cast_all::<Worker>("workers", &WorkerMessage::Rest {})?);
 
     // An actor that exits is removed from every group.
-    let gone = groups.pick("workers", Pick::Random).ok_or("no member")?;
+    let gone = groups.get::<Worker>("workers", Pick::Random).pid().await?;
     let end = a.monitor(&gone);
     a.kill(&gone);
     end.await;
-    println!("{} members are left", groups.snapshot("workers").len());
+    println!("{} members are left", groups.member_refs::<Worker>("workers").len());
     a.shutdown().await;
     b.shutdown().await;
     Ok(())

@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 async fn start(name: &str, others: &[Node]) -> Result<Node, Box<dyn std::error::Error>> {
     let node = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await?;
     for other in others {
-        node.connect(other.name(), other.address().as_deref()).await?;
+        node.connect_to(other.name()).at(other.address().ok_or("not listening")?).await?;
     }
     Ok(node)
 }

@@ -20,16 +20,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
     let first = a.spawn::<Leader>(()).await?;
     a.names().register("leader", &first)?;
-    // When `connect` returns, each node knows the other's names.
-    b.connect(a.name(), a.address().as_deref()).await?;
-    println!("{} finds {}", b.name(), b.names().find::<Leader>("leader").ok_or("no owner")?);
+    // Once they are connected, each node knows the other's names.
+    b.connect_to(a.name()).at(a.address().ok_or("a is not listening")?).await?;
+    let leader = b.names().get::<Leader>("leader");
+    println!("{} finds {}", b.name(), leader.pid().await?);
 
     let second = b.spawn::<Leader>(()).await?;
     let taken = b.names().register("leader", &second);
     println!("a second owner is refused: {}", taken.err().ok_or("not refused")?);
 
     // A pid always refers to the same actor, whereas a name refers to its current owner.
-    let leader = b.names().get::<Leader>("leader");
     println!("the leader is {}", leader.whoami().await?);
     let end = b.monitor(&first);
     a.kill(&first);

@@ -28,7 +28,7 @@ async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
-    a.connect(b.name(), b.address().as_deref()).await?;
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
     println!("{} is connected to {:?}", a.name(), a.nodes());
 
     let greeter = a.on(b.name()).spawn::<Greeter>(()).await?;

@@ -36,19 +36,13 @@ impl Fragile {
 
 /// Sends jobs to the named child until it crashes. Returns the number of the last job that succeeded.
 async fn crash(node: &Node, name: &str) -> u32 {
+    // During a restart, a call through the `Ref` waits for the next instance.
+    let child = node.get::<Fragile>(name);
     let mut last = 0;
-    loop {
-        // The name refers to the current instance. During a restart, it is not registered.
-        let Some(pid) = node.whereis(name) else {
-            tokio::task::yield_now().await;
-            continue;
-        };
-        match node.pid::<Fragile>(&pid).work().await {
-            Ok(jobs) => last = jobs,
-            Err(CallError::Down(_)) => return last,
-            Err(_) => tokio::task::yield_now().await,
-        }
+    while let Ok(jobs) = child.work().await {
+        last = jobs;
     }
+    last
 }
 
 /// Waits until all children are running and the child `id` has been restarted `restarts` times, and returns them.
@@ -108,7 +102,7 @@ async fn main() -> Result<(), Failure> {
     assert!(began.elapsed() >= Duration::from_millis(150));
     let down = ended.await;
     println!("after the third crash the supervisor gave up: {}", down.reason);
-    assert_eq!((down.reason, node.whereis("patient")), (ExitReason::Shutdown, None));
+    assert_eq!(down.reason, ExitReason::Shutdown);
     node.shutdown_within(Duration::from_secs(10)).await;
     Ok(())
 }

@@ -74,26 +74,28 @@ async fn main() -> Result<(), Failure> {
     let credentials = authority.load("shop")?;
     let shop = start("shop@localhost", credentials.clone()).await?;
     let bank = start("bank@localhost", authority.load("bank")?).await?;
-    let (at_shop, at_bank) = (shop.address(), bank.address());
+    let at_shop = shop.address().ok_or("the shop is not listening")?;
+    let at_bank = bank.address().ok_or("the bank is not listening")?;
 
-    shop.connect(bank.name(), at_bank.as_deref()).await?;
+    shop.connect_to(bank.name()).at(at_bank).await?;
     println!("{} is connected to {:?}", shop.name(), shop.nodes());
 
     // The thief knows the cookie and has a valid certificate, but not one for the bank's name.
     let thief = start("bank@localhost", authority.load("thief")?).await?;
-    let refused = thief.connect(shop.name(), at_shop.as_deref()).await;
+    let refused = thief.connect_to(shop.name()).at(&at_shop).await;
     println!("a thief that calls itself bank@localhost: {refused:?}");
     assert!(refused.is_err());
     // A node that dials the thief does not mistake it for the bank either.
     let till = start("till@localhost", authority.load("shop")?).await?;
-    let deceived = till.connect(bank.name(), thief.address().as_deref()).await;
+    let at_thief = thief.address().ok_or("the thief is not listening")?;
+    let deceived = till.connect_to(bank.name()).at(at_thief).await;
     println!("dialing the thief: {}", deceived.as_ref().err().ok_or("it was admitted")?);
 
     // Replace the certificate of a running node. The change applies from the next connection on.
     authority.certify("shop", "nobody@localhost")?;
     credentials.reload()?;
     assert!(shop.disconnect(bank.name()));
-    let connects = async || bank.connect(shop.name(), at_shop.as_deref()).await.is_ok();
+    let connects = async || bank.connect_to(shop.name()).at(&at_shop).await.is_ok();
     until(SOON, async || !connects().await).await?;
     authority.certify("shop", "shop@localhost")?;
     credentials.reload()?;

@@ -25,7 +25,7 @@ pub(crate) fn builder(name: &str) -> NodeBuilder {
 pub(crate) async fn serve(name: &str, file: &str, first_id: u64, peers: &[String]) -> Outcome {
     let node = builder(name).tables(TablesConfig::voters(VOTERS).stored_in(file)).start().await?;
     for (peer, address) in peers.iter().filter_map(|peer| peer.split_once('=')) {
-        node.connect(&peer.parse::<NodeId>()?, Some(address)).await?;
+        node.connect_to(peer).at(address).await?;
     }
     println!("{name}={}", node.address().ok_or("the node is not listening")?);
     let transfers = async {

@@ -65,8 +65,8 @@ async fn rolling_restart(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
                 shop.restart().await?;
             }
         }
-        let slots = shop.rebalance(round < rounds).await?;
-        println!("round {round}: the nodes have {slots:?} shards");
+        let shards = shop.rebalance(round < rounds).await?;
+        println!("round {round}: the nodes have {shards:?} shards");
     }
     Ok(())
 }

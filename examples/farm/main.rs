@@ -31,7 +31,7 @@ async fn main() -> anyhow::Result<()> {
     let node = Node::builder("coordinator@localhost").cookie(COOKIE).start().await?;
     for host in std::env::args().skip(1) {
         let (name, address) = host.split_once('=').context("usage: farm NAME=ADDRESS...")?;
-        node.connect(&name.parse()?, Some(address)).await?;
+        node.connect_to(name).at(address).await?;
     }
     let (mut farm, mut scenes) = (Supervisor::one_for_one(), tokio::task::JoinSet::new());
     for scene in 0..4 {

@@ -38,11 +38,8 @@ async fn main() -> ExitCode {
 }
 
 async fn answer(State(node): State<Node>) -> (StatusCode, String) {
-    let served = match node.groups().pick_as::<Clerk>("clerks", Pick::RoundRobin) {
-        Some(clerk) => clerk.serve().await,
-        None => Err(CallError::NoProc),
-    };
-    match served {
+    let clerks = node.groups().get::<Clerk>("clerks", Pick::RoundRobin);
+    match clerks.serve().await {
         Ok(text) => (StatusCode::OK, format!("{text}\n")),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
     }

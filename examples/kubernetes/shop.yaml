@@ -66,8 +66,6 @@ spec:
             - {name: STARLINGS_STORE, value: /var/lib/shop}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
-            # A secret from release 0.1.4 may have this key, which takes the place of `init`.
-            - {name: STARLINGS_CREATE_UNTIL, valueFrom: {secretKeyRef: {name: shop, key: create-until, optional: true}}}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
             - {name: STARLINGS_GRACE_PERIOD, value: "30"}

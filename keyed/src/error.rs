@@ -22,7 +22,7 @@ pub enum KeyedError {
         "no reachable node hosts this key of the keyed actor type {0:?}: check that a connected node has a `Keyed` child with that name under a supervisor"
     )]
     Unavailable(String),
-    /// Two nodes have declared the kind with different numbers of slots or different actor types, or the caller expects
+    /// Two nodes have declared the kind with different numbers of shards or different actor types, or the caller expects
     /// another actor type.
     /// When two such nodes connect, the one that declared the kind later stops running it after a few seconds. To
     /// change the number of shards, stop the kind on all nodes first.

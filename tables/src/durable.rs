@@ -12,7 +12,7 @@
 //! | | `Strict` | `true` |
 //! |---|---|---|
 //! | a call or a reminder returns an `Err` | it is rolled back, and the `Err` is its reply | it commits |
-//! | request IDs are kept for | a day | ten minutes |
+//! | idempotency keys are kept for | a day | ten minutes |
 //! | `clear_state` | also cancels the actor's reminders | leaves them |
 //!
 //! # The state
@@ -64,10 +64,10 @@
 //! The state and the sends of one handler may have 3 MiB together, which is about 25,000 small messages.
 //! Each send counts with the keys of both actors; if only those exceed the limit, the error is `BadMessage`.
 //! Once about 64 MiB wait for one receiver, calls that send to it are
-//! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of request IDs and replies, which is
+//! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of idempotency keys and replies, which is
 //! over a million small ones; only hosts with a replica enforce that.
 //!
-//! A store of 0.1.4 has lower limits until it is [switched](crate::Tables::switch_durable_format). Each actor remembers 4,096 IDs or
+//! A store of 0.1.4 has lower limits until it is [switched](crate::Tables::switch_durable_format). Each actor remembers 4,096 idempotency keys or
 //! 256 KiB, and keeps its messages in an outbox, which calls may fill to 256 KiB, and durable sends to 512 KiB.
 //!
 //! # Side effects
@@ -167,7 +167,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     /// Whether the actor has [`durable = Strict`](self#strict-and-true).
     const IS_STRICT: bool = false;
 
-    /// For how many seconds a request ID is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
+    /// For how many seconds an idempotency key is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
     const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { DAY_SECS } else { 600 };
 
     /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
@@ -248,8 +248,8 @@ pub trait DurableCx<A> {
 
     /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
-    /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its request
-    /// IDs stay with their replies until they expire. A later message starts it again. If its node crashes before it exits, a record
+    /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its idempotency
+    /// keys stay with their replies until they expire. A later message starts it again. If its node crashes before it exits, a record
     /// with only its key stays until a host has started the actor again, as one does within seconds, and that instance exits.
     ///
     /// # Panics

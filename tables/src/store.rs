@@ -30,7 +30,7 @@ pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
 ///
 /// Keys may contain any character, including NUL. Numbers that identify an owner or a session are random, and use all 64 bits.
 ///
-/// The six methods from [`durable_format`](Store::durable_format) on keep the messages and request IDs of durable actors as rows.
+/// The six methods from [`durable_format`](Store::durable_format) on keep the messages and idempotency keys of durable actors as rows.
 /// Implement all of them and [`StateWrite::rows`], or none. A row must never expire or be evicted.
 #[doc(alias("database", "backend", "storage provider", "persistence plugin"))]
 pub trait Store: fmt::Debug + Send + Sync + 'static {

@@ -49,7 +49,7 @@ pub struct MailLog(Vec<Mail>);
 
 #[actor(name = "auction.mail_log", durable = Strict)]
 impl MailLog {
-    /// Looks for the key in the state, because a job may be retried long after an actor has forgotten a request ID.
+    /// Looks for the key in the state, because a job may be retried long after `idempotency_secs` have passed.
     #[call]
     fn deliver(&mut self, mail: Mail) {
         if self.0.iter().all(|known| known.idempotency_key != mail.idempotency_key) {

@@ -44,18 +44,17 @@ impl Story<'_> {
         &mut self,
         service: &Pid<Supervisor>,
     ) -> Result<(), Error> {
-        let (two, three) = (self.second.any().node().clone(), self.third.any().node().clone());
+        let two = self.second.any().node().clone();
         let (groups, names) = (self.node.groups(), self.node.names());
-        let members = || groups.members("workers");
-        until(SOON, async || members().iter().all(|p| *p.node() != three)).await?;
-        until(SOON, async || names.whereis("leader").is_none()).await?;
-        self.say("its worker has left the group, and the name is free".to_owned());
         until(SOON, async || runs_on(service, &two).await).await?;
         self.say(format!("the service was restarted on {two}"));
+        // The service is a worker too.
+        until(SOON, async || groups.member_refs::<Worker>("workers").len() == 3).await?;
+        self.say("the workers of the killed node have left the group".to_owned());
         check(self.reads_all().await, "the cache is intact")?;
         self.second.claim("leader".to_owned()).await??;
-        let leader = || names.whereis("leader");
-        until(SOON, async || leader().as_ref() == Some(self.second.any())).await?;
+        let leader = names.get::<Worker>("leader");
+        until(SOON, async || leader.pid().await.is_ok_and(|pid| pid == self.second)).await?;
         self.say(format!("the cache is intact, and the new leader is {}", self.second));
         self.second_process.kill().await?;
         Ok(())

@@ -40,10 +40,10 @@ impl<'a> Story<'a> {
     pub(crate) async fn find_each_other(&self) -> Result<(), Error> {
         self.third.claim("leader".to_owned()).await??;
         let (groups, names) = (self.node.groups(), self.node.names());
-        let leader = || names.whereis("leader");
-        until(SOON, async || leader().as_ref() == Some(self.third.any())).await?;
-        until(SOON, async || groups.members("workers").len() == 3).await?;
-        self.say(format!("the name \"leader\" is {}; \"workers\" has 3 members", self.third));
+        let leader = names.get::<Worker>("leader").pid().await?;
+        check(leader == self.third, "the name leads to the third worker")?;
+        until(SOON, async || groups.member_refs::<Worker>("workers").len() == 3).await?;
+        self.say(format!("the name \"leader\" is {leader}; \"workers\" has 3 members"));
         Ok(())
     }
 

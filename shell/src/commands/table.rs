@@ -127,8 +127,8 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later durable::retry: "durable retry" "ID [NODE]" "has a listed message attempted again within 5 s; returns false if it is gone; NODE is any node that has the store";
     later durable::discard: "durable discard" "ID [NODE]" "deletes a listed message, without undoing its sender's changes; returns false if it is gone";
     later durable::force_discard: "durable force-discard" "ID [NODE]" "deletes a message whose receiver cannot confirm a discard; the receiver may restart, and a message for another store or from before the switch may still take effect";
-    later durable::switch: "durable switch" "[NODE]" "converts a store of release 0.1.4, so that messages and request IDs are rows; that release can never use the store again";
-    later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and request IDs as rows";
+    later durable::switch: "durable switch" "[NODE]" "converts a store of release 0.1.4, so that messages and idempotency keys are rows; that release can never use the store again";
+    later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and idempotency keys as rows";
 
     ["Jobs"]
     later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report jobs filter state=dead` lists the ids";

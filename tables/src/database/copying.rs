@@ -66,7 +66,7 @@ impl Tables {
         self.copy_states_only_to(store).await
     }
 
-    /// Copies the saved states of all keyed actors and singletons, the kept keys, and durable messages and request IDs into a
+    /// Copies the saved states of all keyed actors and singletons, the kept keys, and durable messages and idempotency keys into a
     /// database, and leaves jobs and reminders in the tables. Returns how many states it has copied.
     ///
     /// Call it on a node with a replica, while no node runs these actors. The tables keep their rows. If the copy fails or is
@@ -123,7 +123,7 @@ impl Tables {
                 return Err(differs("the states of an earlier copy"));
             }
             (Some(Stage::Moved), None) if has_work(&view) => {
-                return Err(differs("durable messages or request IDs"));
+                return Err(differs("durable messages or idempotency keys"));
             }
             (Some(_), _) => {}
         }

@@ -13,7 +13,7 @@ use super::sending::encode_message;
 use super::wire::{Request, Response, encode};
 use crate::error::TableError;
 
-/// The longest request ID in bytes. It is part of two keys.
+/// The longest idempotency key in bytes. It is part of the keys of two rows.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
 /// Why an idempotent call, or an operation on undelivered messages, has failed.
@@ -23,15 +23,15 @@ pub enum DurableError {
     /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
-    /// In a store of 0.1.4, the actor remembers 4,096 request IDs or 256 KiB of replies, or its outbox is full. Nothing has changed.
+    /// In a store of 0.1.4, the actor remembers 4,096 idempotency keys or 256 KiB of replies, or its outbox is full. Nothing has changed.
     #[error(
-        "the actor has no room for another request ID, or its outbox is full: retry later, or lower `idempotency_secs`"
+        "the actor has no room for another idempotency key, or its outbox is full: retry later, or lower `idempotency_secs`"
     )]
     Full,
-    /// The actor remembers this request ID from a call with another method or other arguments. That call has committed, and this one
-    /// has not run. If a deployment has changed the arguments of a retry, do not use a new ID, or the call takes effect twice.
+    /// The actor remembers this idempotency key from a call with another method or other arguments. That call has committed, and this one
+    /// has not run. If a deployment has changed the arguments of a retry, do not use a new key, or the call takes effect twice.
     #[error(
-        "the call was not run, because its request ID has committed with another method or other arguments"
+        "the call was not run, because its idempotency key has committed with another method or other arguments"
     )]
     RequestIdReused,
     /// The request is invalid, or its handler has panicked or was rolled back. Nothing has changed.
@@ -40,9 +40,9 @@ pub enum DurableError {
     /// The store cannot be read or written.
     #[error(transparent)]
     Store(#[from] TableError),
-    /// The tables have reached their [limit](super#limits) on request IDs and replies. Nothing has changed.
+    /// The tables have reached their [limit](super#limits) on idempotency keys and replies. Nothing has changed.
     #[error(
-        "the tables have reached their limit of 256 MiB of request IDs and replies: retry later, lower `idempotency_secs`, or use a database"
+        "the tables have reached their limit of 256 MiB of idempotency keys and replies: retry later, lower `idempotency_secs`, or use a database"
     )]
     RequestIdsFull,
     /// The handler sends to a receiver whose backlog is at its [limit](super#limits). Nothing has changed.
@@ -59,7 +59,7 @@ pub enum DurableError {
 }
 
 impl DurableError {
-    /// Whether a retry with the same request ID may succeed. Unlike for [`RefError::is_retry_safe`], this includes timeouts.
+    /// Whether a retry with the same idempotency key may succeed. Unlike for [`RefError::is_retry_safe`], this includes timeouts.
     #[must_use]
     pub const fn is_retry_safe(&self) -> bool {
         use CallError::{BadMessage, TooLarge};
@@ -82,10 +82,10 @@ impl DurableError {
 
 /// Makes a call to a durable actor safe to retry. It is in the prelude.
 pub trait Idempotent<R> {
-    /// Sends the call with a request ID of 1 to 128 bytes. Of the calls to one actor with the same ID, one takes effect, and all
+    /// Sends the call with an idempotency key of 1 to 128 bytes. Of the calls to one actor that share it, one takes effect, and all
     /// get its reply, even if that is an `Err`. To set a `timeout`, do so before this method.
     ///
-    /// The ID and the reply are committed with the actor's state, even if the handler changes nothing. They are kept for at least
+    /// The key and the reply are committed with the actor's state, even if the handler changes nothing. They are kept for at least
     /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes while a host of
     /// the actor reaches the store, whatever the wall clocks do, and ten times more slowly while only hosts of other durable actors do.
     ///
@@ -95,16 +95,16 @@ pub trait Idempotent<R> {
     /// # Errors
     /// Any [`DurableError`] except `Store` and `DiscardUnconfirmed`.
     #[doc(alias("request id", "deduplication", "exactly once"))]
-    fn idempotency_key(self, request_id: &str) -> BoxFuture<'static, Result<R, DurableError>>;
+    fn idempotency_key(self, key: &str) -> BoxFuture<'static, Result<R, DurableError>>;
 }
 
 impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for RefCall<A, R> {
-    fn idempotency_key(self, request_id: &str) -> BoxFuture<'static, Result<R, DurableError>> {
-        let ((to, message, timeout), request_id) = (self.into_parts(), request_id.to_owned());
+    fn idempotency_key(self, key: &str) -> BoxFuture<'static, Result<R, DurableError>> {
+        let ((to, message, timeout), request_id) = (self.into_parts(), key.to_owned());
         Box::pin(async move {
             if !(1..=REQUEST_ID_BYTES_MAX).contains(&request_id.len()) {
                 return Err(DurableError::Failed(
-                    "a request ID must have 1 to 128 bytes".to_owned(),
+                    "an idempotency key must have 1 to 128 bytes".to_owned(),
                 ));
             }
             let unbound =

@@ -134,11 +134,11 @@ impl Instance {
             [REQUESTS, EXPIRIES].into_iter().filter_map(bytes).sum::<usize>() >= TABLES_BYTES_MAX;
 
         if is_full {
-            let why = "the tables have 256 MiB of request IDs and replies: lower `idempotency_secs`, or use a database";
+            let why = "the tables have 256 MiB of idempotency keys and replies: lower `idempotency_secs`, or use a database";
             let problem = Problem::error("RequestIdsFull", actor, &why).of(&self.pid);
             self.tables
                 .node()
-                .report_problem(problem.described("a call with a new request ID was refused"));
+                .report_problem(problem.described("a call with a new idempotency key was refused"));
         }
         is_full
     }

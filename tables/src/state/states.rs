@@ -188,7 +188,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// [`max_staleness`](crate::SaveState::max_staleness) describes the bound. So reset a singleton that is in use
     /// through a method of its own that calls `remove_saved`.
     ///
-    /// A durable actor's messages and reminders are still delivered, and its request IDs stay until they expire.
+    /// A durable actor's messages and reminders are still delivered, and its idempotency keys stay until they expire.
     ///
     /// # Errors
     /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].

@@ -1,8 +1,8 @@
-//! The rows in which a store keeps the messages and request IDs of durable actors. To the store, they are ordered bytes.
+//! The rows in which a store keeps the messages and idempotency keys of durable actors. To the store, they are ordered bytes.
 
 use bytes::Bytes;
 
-/// How a store keeps the messages and request IDs of durable actors. A store only ever moves to a later variant.
+/// How a store keeps the messages and idempotency keys of durable actors. A store only ever moves to a later variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DurableFormat {

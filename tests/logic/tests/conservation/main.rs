@@ -52,6 +52,7 @@ fn messages_are_conserved_on_a_busy_connection() {
 }
 
 // promise: ref.backlog
+// promise: ref.dead
 // promise: message.once
 #[test]
 fn messages_are_conserved_in_a_crash() {

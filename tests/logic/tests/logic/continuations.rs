@@ -198,6 +198,7 @@ async fn an_immediate_exit_counts_the_continuations_that_were_not_cancelled() {
     }
 }
 
+// promise: end.stop
 #[tokio::test(start_paused = true)]
 async fn stops_finish_continuations_and_cut_off_an_endless_one_before_the_kill() {
     for stopped in ["actor", "supervisor", "node"] {
