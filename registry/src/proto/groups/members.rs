@@ -87,6 +87,17 @@ impl Members {
         Self { parts: Arc::new(parts.cloned().collect()) }
     }
 
+    /// Omits the members on other nodes that are starting, unless no member's node serves.
+    pub(crate) fn serving(&self) -> Self {
+        let is_starting = |part: &Part| part.home.pid(0).is_on_starting_node();
+        if self.parts().all(is_starting) {
+            return self.clone();
+        }
+
+        let parts = self.parts().filter(|part| !is_starting(part) || part.home.pid(0).is_local());
+        Self { parts: Arc::new(parts.cloned().collect()) }
+    }
+
     /// Returns the members that are not among `others`.
     pub(crate) fn without(&self, others: &Self) -> Self {
         let mut rest = self.clone();

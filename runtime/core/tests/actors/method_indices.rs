@@ -268,12 +268,14 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[8, 13],
+        &[9, 13],
         &b".named-values"[..],
         &[8],
         b".notices",
         &[14],
         b".release-0.1.4",
+        &[14],
+        b".release-0.1.6",
         &[8],
         b".returns",
         &[7],
