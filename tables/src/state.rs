@@ -51,7 +51,6 @@ use crate::error::TableError;
 pub use actor_tx::ActorTx;
 use commit::StateWrite;
 pub use custody::child as custody_child;
-pub(crate) use custody::{Release, releases_of_peers};
 pub use fence::OwnerFence;
 use instance::Instance;
 pub use states::{SavedRows, SavedStates, StateHosts};

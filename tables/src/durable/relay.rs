@@ -39,12 +39,8 @@ impl Relay {
         let mut unfinished = Vec::new();
         while let Some(first) = self.read(channels, 1).await?.rows.pop() {
             let floor = self.stored_floor().await?;
-            let host = match self.ask(&Request::Find { key: first.key.clone() }).await {
-                Ok(Response::Missing { host }) => Some(host),
-                // Release 0.1.4 has no rows.
-                Err(DurableError::Failed(_)) => None,
-                Ok(_) | Err(_) => break,
-            };
+            let found = self.ask(&Request::Find { key: first.key.clone() }).await;
+            let Ok(Response::Missing { host }) = found else { break };
 
             // Only a row that still exists proves that the receiver has another store.
             if self.is_gone(&first.key).await? {
@@ -105,15 +101,12 @@ impl Relay {
     async fn deliver(
         &self,
         Delivery { key, row }: &Delivery,
-        host: Option<NodeInstance>,
+        host: NodeInstance,
         stamp: u64,
     ) -> bool {
         let Origin { line, number } = row.place(key);
         let message = row.message.clone();
-        let request = match host {
-            Some(host) => Request::Relay { host, line, stamp, number, message },
-            None => Request::Deliver { line, stamp, first: number, messages: vec![message] },
-        };
+        let request = Request::Relay { host, line, stamp, number, message };
 
         let outcome = self.ask(&request).await;
         if let Err(DurableError::Failed(why)) = &outcome {

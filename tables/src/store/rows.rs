@@ -6,8 +6,7 @@ use bytes::Bytes;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DurableFormat {
-    /// Release 0.1.5 or a later one has created the store. The first durable actor chooses `Rows`, unless a node of 0.1.4 is
-    /// connected.
+    /// Release 0.1.5 or a later one has created the store. The first durable actor chooses `Rows`.
     Undecided,
     /// They are embedded in the record of each actor, as in release 0.1.4, which can still use the store.
     Embedded,

@@ -7,7 +7,6 @@
 //! | Command | Effect | Prints |
 //! |---|---|---|
 //! | `load N` | submits numbers from N on | `accepted` |
-//! | `switch 0` | switches the store to rows | `switched` or `refused` |
 //! | `archive 0` | hosts archives | |
 //! | `repeat N` | repeats a transfer with its request ID | `repeated`, after `doubled` if it has run twice |
 //! | `list 0` | lists all entries | `found` or `archived`, after `misplaced` if a send was lost, doubled or overtaken |
@@ -150,16 +149,6 @@ async fn repeat(node: &Node, number: u64) {
     println!("repeated {number}");
 }
 
-#[cfg(feature = "upgrade")]
-async fn switch(node: &Node) -> Result<(), Failure> {
-    match node.tables().switch_durable_format().await {
-        Ok(count) => println!("switched {count}"),
-        Err(error) if error.to_string().contains("0.1.4") => println!("refused 0"),
-        Err(error) => return Err(error.into()),
-    }
-    Ok(())
-}
-
 async fn list(node: &Node) {
     for key in 0..LEDGERS {
         for number in ledger(node, key).entries().await.unwrap_or_default() {
@@ -199,8 +188,6 @@ async fn main() -> Result<(), Failure> {
                     tokio::spawn(load(node.clone(), number + client));
                 }
             }
-            #[cfg(feature = "upgrade")]
-            "switch" => switch(&node).await?,
             "archive" => {
                 let archives = Keyed::<Account>::default().into_child("archives");
                 Supervisor::one_for_one().child(archives).start(&node).await?;

@@ -1,5 +1,5 @@
 //! A cluster of the previous release with saved state, durable actors, reminders, jobs and kept keys is upgraded node by
-//! node under load, and then switched to rows.
+//! node under load, rolled back, and upgraded again.
 //!
 //! `.ci/upgrade` builds the node of that release, names it in `STARLINGS_PREVIOUS_LEDGER`, and turns on the feature `upgrade`.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use starlings::until;
 use tokio::process::Child;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::processes::{DEADLINE, Trio, tell};
 use crate::servers::{PostgresServer, url};
@@ -23,9 +23,6 @@ const CLIENTS: u64 = 5;
 
 /// The client that makes durable sends.
 const TRANSFERS: u64 = 3;
-
-/// How long a node of the previous release may try to use a store that is switched.
-const RETURN_TIME: Duration = Duration::from_secs(15);
 
 struct Cluster {
     trio: Trio,
@@ -60,17 +57,11 @@ impl Cluster {
             node.kill().await.unwrap();
         } else {
             // This closes the node's input first.
+            let began = Instant::now();
             assert!(node.wait().await.unwrap().success());
+            println!("node {number} has stopped in {:.1?}", began.elapsed());
         }
         *node = self.trio.start(number, program);
-    }
-
-    /// Returns the number that the node prints after the expected word.
-    async fn switch(&mut self, expected: &str) -> u64 {
-        tell(&mut self.nodes[0], "switch", 0).await;
-        let outcome = until(DEADLINE, async || !self.trio.printed(expected).is_empty()).await;
-        assert!(outcome.is_ok(), "the node has not printed `{expected}`");
-        self.trio.printed(expected).pop_first().unwrap()
     }
 
     /// Waits until the nodes have printed each of the numbers after this word.
@@ -121,24 +112,12 @@ async fn upgrade(store: String) {
         cluster.load(number).await;
     }
 
-    // The switch is refused beside old nodes, so the first node can still be rolled back.
-    cluster.replace(0, CURRENT).await;
-    cluster.load(0).await;
-    cluster.switch("refused").await;
-    cluster.replace(0, &previous).await;
-    cluster.load(0).await;
-
-    for number in 0..3 {
-        cluster.replace(number, CURRENT).await;
-        cluster.load(number).await;
+    for program in [CURRENT, &previous, CURRENT] {
+        for number in 0..3 {
+            cluster.replace(number, program).await;
+            cluster.load(number).await;
+        }
     }
-    println!("the switch has moved {} outboxes", cluster.switch("switched").await);
-    cluster.progress().await;
-
-    // Whether an old node that returns exits or stays, it must do no damage.
-    cluster.replace(1, &previous).await;
-    let _open_input = cluster.nodes[1].stdin.take();
-    let _ = timeout(RETURN_TIME, cluster.nodes[1].wait()).await;
     cluster.audit().await;
 }
 

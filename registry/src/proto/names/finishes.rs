@@ -1,7 +1,6 @@
 //! Releases that say that the owner of a name has finished its work.
 //!
-//! The claim is replaced by [`Fact::Left`] under the same key, so no node sees the release without the finish. Release 0.1.4
-//! reads any fact other than a claim under that key as a plain release.
+//! The claim is replaced by [`Fact::Left`] under the same key, so no node sees the release without the finish.
 //!
 //! Invariant: a finish is known only while the name is free, and outlasts the session through which it arrived.
 

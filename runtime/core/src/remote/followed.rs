@@ -27,7 +27,7 @@ impl Peer {
         if is_cast || is_call { self.token_to_send(is_cast) } else { None }
     }
 
-    /// Sends an envelope, and holds its token until the peer acknowledges it. A peer of release 0.1.4 is not awaited.
+    /// Sends an envelope, and holds its token until the peer acknowledges it.
     #[cold]
     #[inline(never)]
     pub(super) fn send_followed(
@@ -42,7 +42,7 @@ impl Peer {
             return session.send(options.sender, options.class, encode);
         };
         let time_left = token.time_left(&node);
-        if time_left.is_zero() || !session.schemas.knows_extended_headers {
+        if time_left.is_zero() {
             return session.send(options.sender, options.class, encode);
         }
 

@@ -16,12 +16,11 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::{CallRef, Header};
 
 impl Instance {
-    /// Whether the instance may be in `init`. A node of release 0.1.4 cannot be asked, so its instances count as started.
-    /// It keeps the casts of a singleton that fails to start in a backlog.
+    /// Whether the instance may be in `init`. An instance on a node without a session counts as started.
     pub(super) fn may_be_starting(&self) -> bool {
         match self {
             Self::Local(cell) => !cell.core().has_started(),
-            Self::Remote(pid) => pid.home().knows_extended_headers(),
+            Self::Remote(pid) => pid.home().has_session(),
         }
     }
 

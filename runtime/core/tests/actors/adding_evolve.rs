@@ -104,7 +104,7 @@ async fn unchanged_methods_work_in_both_directions() {
     }
 }
 
-/// Goal: a node of 0.1.4, which knows nothing of copies, receives the bytes that its own build would send.
+/// Goal: a node without `evolve` receives the bytes that its own build would send, and no copy.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_lists_the_old_key_receives_the_old_bytes() {
     let (a, b) = (node("a@h"), node_with::<old::Till>("b@h"));

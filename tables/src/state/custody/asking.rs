@@ -7,8 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::encode;
 use starlings_replication::{Driver, Effects};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::{CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
+use starlings_runtime::{CallError, ChildSpec, Node, NodeInstance, Reply};
 use tokio::time::{Instant, timeout_at};
 
 use super::stores::{Answers, Role, Status, StoreKind};
@@ -29,14 +28,6 @@ const CUSTODY: &str = "starlings.custody";
 struct Question {
     about: SavedType,
     asker: Status,
-}
-
-/// Whether a peer knows the rows of durable actors. If so, it answers an empty question with one byte.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Release {
-    WithRows,
-    Earlier,
-    Unknown,
 }
 
 #[derive(Debug)]
@@ -68,6 +59,7 @@ impl Effects<()> for Answering {
         question: &[u8],
         reply: Reply<Bytes>,
     ) {
+        // A node of 0.1.5 asks this to learn whether its peers know the rows of durable actors.
         if question.is_empty() {
             return reply.send(Bytes::from_static(&[1]));
         }
@@ -109,27 +101,6 @@ pub(super) async fn ask_all(
         };
     }
     answers
-}
-
-/// Asks all connected nodes at once, and leaves out those that were built without saved state.
-pub(crate) async fn releases_of_peers(node: &Node) -> OrdMap<NodeId, Release> {
-    let ask = |peer: NodeId| {
-        let service = service(node);
-        (peer.clone(), node.run(async move { service.ask(&peer, Bytes::new()).await }))
-    };
-
-    let deadline = Instant::now() + 2 * HEARTBEAT;
-    let mut releases = OrdMap::new();
-    for (peer, answer) in node.nodes().into_iter().map(ask).collect::<Vec<_>>() {
-        let release = match timeout_at(deadline, answer).await {
-            Ok(Ok(Ok(bytes))) if bytes.is_empty() => Release::Earlier,
-            Ok(Ok(Ok(_))) => Release::WithRows,
-            Ok(Ok(Err(CallError::NoProc))) => continue,
-            Ok(Ok(Err(_)) | Err(_)) | Err(_) => Release::Unknown,
-        };
-        releases.insert(peer, release);
-    }
-    releases
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -61,11 +61,11 @@ impl Node {
         answers
     }
 
-    /// The peers on which an actor has started children, and that can be asked about them.
+    /// The connected peers on which an actor has started children.
     pub(super) fn hosts_below(&self, parent: &Core) -> Vec<Arc<Peer>> {
         let nodes = parent.read_bonds(|bonds| bonds.family.children.nodes.clone());
         let peers = nodes.iter().flatten().map(|node| self.peer(node));
-        peers.filter(|peer| peer.knows_extended_headers()).collect()
+        peers.filter(|peer| peer.has_session()).collect()
     }
 
     fn ask_about_children(
@@ -78,7 +78,7 @@ impl Node {
         let node = self.clone();
         self.run(async move {
             peer.flush_lanes(&node).await;
-            if !peer.knows_extended_headers() {
+            if !peer.has_session() {
                 return;
             }
 
