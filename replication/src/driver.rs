@@ -153,13 +153,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         &self.effects
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `effects`"]
-    #[must_use]
-    pub const fn shell(&self) -> &S {
-        &self.effects
-    }
-
     /// The current time on the machine's clock.
     #[must_use]
     pub fn now(&self) -> Duration {

@@ -220,13 +220,6 @@ async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportE
 }
 
 impl Rows {
-    /// Pushes rows on a thread for blocking work, so that the service thread continues.
-    #[doc(hidden)]
-    #[deprecated(since = "0.1.3", note = "use `aside_on`")]
-    pub async fn aside(self, fill: impl FnOnce(&mut Self) + Send + 'static) -> Self {
-        self.aside_on(&Platform::current(), fill).await
-    }
-
     /// Pushes rows on one of this platform's threads for blocking work, so that the service thread continues.
     #[doc(hidden)]
     pub async fn aside_on(

@@ -95,13 +95,6 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
         self.add(element, Some(ttl))
     }
 
-    /// The earlier name of [`Self::insert_with_ttl`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `insert_with_ttl`"]
-    pub fn insert_for(&self, element: &T, ttl: Duration) -> Result<bool, CacheError> {
-        self.insert_with_ttl(element, ttl)
-    }
-
     fn add(&self, element: &T, ttl: Option<Duration>) -> Result<bool, CacheError> {
         let (key, form) = self.key(element)?;
         let put = Put { value: &[], form, ttl };
@@ -150,13 +143,6 @@ impl<T: Serialize + DeserializeOwned> CacheSet<T> {
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.cache.remove_all(&self.prefix)
     }
-
-    /// Removes every element that this node has seen. Does nothing if the cache is closed.
-    #[doc(hidden)]
-    #[deprecated = "use `try_clear`, which reports a closed cache"]
-    pub fn clear(&self) {
-        let _ = self.try_clear();
-    }
 }
 
 impl<V: Serialize + DeserializeOwned> CacheMap<V> {
@@ -180,13 +166,6 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     pub fn put_with_ttl(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
         let (value, form) = self.cache.encode(value)?;
         self.cache.write(&self.key(field), &value, form, Some(ttl))
-    }
-
-    /// The earlier name of [`Self::put_with_ttl`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `put_with_ttl`"]
-    pub fn put_for(&self, field: &str, value: &V, ttl: Duration) -> Result<(), CacheError> {
-        self.put_with_ttl(field, value, ttl)
     }
 
     /// The value of a field.
@@ -230,13 +209,6 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
     /// The same as [`Cache::try_clear`].
     pub fn try_clear(&self) -> Result<(), CacheError> {
         self.cache.remove_all(&self.prefix)
-    }
-
-    /// Removes every field that this node has seen. Does nothing if the cache is closed.
-    #[doc(hidden)]
-    #[deprecated = "use `try_clear`, which reports a closed cache"]
-    pub fn clear(&self) {
-        let _ = self.try_clear();
     }
 }
 

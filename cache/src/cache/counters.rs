@@ -25,13 +25,6 @@ impl Cache {
         self.add(key, change, None)
     }
 
-    /// The earlier name of [`Self::increment`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `increment`"]
-    pub fn count(&self, key: &str, change: i64) -> Result<i64, CacheError> {
-        self.increment(key, change)
-    }
-
     /// Like [`Cache::increment`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
     /// remaining time to live. Use it for a rate limit:
     ///
@@ -56,13 +49,6 @@ impl Cache {
         ttl: Duration,
     ) -> Result<i64, CacheError> {
         self.add(key, change, Some(ttl))
-    }
-
-    /// The earlier name of [`Self::increment_with_ttl`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `increment_with_ttl`"]
-    pub fn count_for(&self, key: &str, change: i64, ttl: Duration) -> Result<i64, CacheError> {
-        self.increment_with_ttl(key, change, ttl)
     }
 
     fn add(&self, key: &str, change: i64, ttl: Option<Duration>) -> Result<i64, CacheError> {

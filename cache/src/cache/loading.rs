@@ -165,41 +165,6 @@ impl Cache {
         self.read_or_load(key, Some(ttl), load).await
     }
 
-    /// The earlier name of [`Self::get_or_load_with_ttl`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `get_or_load_with_ttl`"]
-    pub async fn get_or_load_for<T, E>(
-        &self,
-        key: &str,
-        ttl: Duration,
-        load: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, LoadError<E>>
-    where
-        T: Serialize + DeserializeOwned,
-        E: Send + Sync + 'static,
-    {
-        self.get_or_load_with_ttl(key, ttl, load).await
-    }
-
-    /// Returns the value of a key. On a miss, calls `load` and caches its result, with or without a time to live.
-    ///
-    /// # Errors
-    /// Any [`LoadError`].
-    #[doc(hidden)]
-    #[deprecated = "use `get_or_load_with_ttl`, or `get_or_load` for an entry that does not expire"]
-    pub async fn get_with<T, E>(
-        &self,
-        key: &str,
-        ttl: Option<Duration>,
-        load: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, LoadError<E>>
-    where
-        T: Serialize + DeserializeOwned,
-        E: Send + Sync + 'static,
-    {
-        self.read_or_load(key, ttl, load).await
-    }
-
     async fn read_or_load<T, E>(
         &self,
         key: &str,

@@ -79,11 +79,4 @@ impl Cache {
             Ok(())
         })
     }
-
-    /// Removes every entry that this node has seen. Does nothing if the cache is closed.
-    #[doc(hidden)]
-    #[deprecated = "use `try_clear`, which reports a closed cache"]
-    pub fn clear(&self) {
-        let _ = self.try_clear();
-    }
 }

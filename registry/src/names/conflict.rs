@@ -28,7 +28,7 @@ type Resolve = dyn Fn(AnyPid, NameConflict) -> BoxFuture<'static, bool> + Send +
 
 /// What happens to a local actor if it loses its name in a conflict.
 #[derive(Clone, Default)]
-pub(super) enum Policy {
+pub(crate) enum Policy {
     #[default]
     Exit,
     Notify,

@@ -1,4 +1,4 @@
-//! Deprecated names of types, which existing programs still use.
+//! Earlier names and forms, which released programs still use.
 //!
 //! A deprecated `use` produces no warning, and a type alias has no constructor. So the alias provides the type, and a
 //! glob import provides the constructor of the same name, for expressions and patterns.
@@ -6,6 +6,11 @@
 //! Enums and traits keep their earlier names through a plain `use`, without a warning: a program cannot import variants
 //! through a type alias, and a trait has no alias. So do types that a release exported from two crates: an alias is a
 //! separate item, which would be ambiguous in a program that imports both crates by glob.
+
+#[cfg(feature = "reports")]
+use starlings_runtime::{CallError, Node, NodeId, Pid};
+#[cfg(feature = "net")]
+use {crate::net::HeartbeatError, crate::node_ext::NodeExt as _, std::time::Duration};
 
 mod constructors {
     #[cfg(feature = "net")]
@@ -55,3 +60,39 @@ pub type Claiming = starlings_registry::Claim;
 #[cfg(feature = "registry")]
 #[deprecated = "renamed to `TooManyFacts`"]
 pub type Full = starlings_registry::TooManyFacts;
+
+/// The address of a node.
+#[cfg(feature = "net")]
+#[deprecated = "use the method `address` of the node"]
+#[must_use]
+pub fn address(node: &Node) -> Option<String> {
+    node.address()
+}
+
+/// Changes the heartbeat of a node.
+///
+/// # Errors
+/// Any [`HeartbeatError`]; nothing has changed.
+#[cfg(feature = "net")]
+#[deprecated = "use the method `set_heartbeat` of the node"]
+pub fn set_heartbeat(
+    node: &Node,
+    interval: Duration,
+    missed_max: u32,
+) -> Result<(), HeartbeatError> {
+    node.set_heartbeat(interval, missed_max)
+}
+
+/// The inspector of a node.
+///
+/// # Errors
+/// There is no session with that node, or it has no inspector.
+#[cfg(feature = "reports")]
+#[deprecated = "use `node.report` with the reports `actor`, `tree`, `node` and `sessions`"]
+#[expect(deprecated, reason = "it returns the deprecated inspector")]
+pub async fn inspector(
+    node: &Node,
+    of: &NodeId,
+) -> Result<Pid<crate::inspector::Inspector>, CallError> {
+    crate::inspector::inspector(node, of).await
+}
