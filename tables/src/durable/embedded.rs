@@ -57,10 +57,7 @@ impl Instance {
         ledger.retention = millis(retention);
         ledger.measure();
 
-        let mut state = self.state.lock();
-        state.book().ledger = ledger;
-        state.book().marker.id = self.tables.node().platform().random();
-        drop(state);
+        self.state.lock().book().ledger = ledger;
         self.start_lines(lines);
     }
 

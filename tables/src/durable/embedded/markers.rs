@@ -36,9 +36,11 @@ const PAGE_LEN: usize = 256;
 /// The key of the actor, and the instance that wrote the marker.
 type Value = (String, AnyPid);
 
+/// What an instance knows of its own marker.
 #[derive(Default, Clone, Copy)]
 pub(in crate::durable) struct Marker {
-    pub(super) id: u64,
+    /// Drawn by the first attempt to write the marker, so that no two instances share one, in any format of the store.
+    pub(super) id: Option<u64>,
     pub(in crate::durable) is_needed: bool,
     is_written: bool,
 }
@@ -55,7 +57,8 @@ impl Instance {
         permit: &WritePermit,
         body: Body<'_>,
     ) -> Result<(), TableError> {
-        let id = self.state.lock().book().marker.id;
+        let random = || self.tables.node().platform().random();
+        let id = *self.state.lock().book().marker.id.get_or_insert_with(random);
         let key = StateKey { kind: KIND.into(), key: format!("{}/{id}", self.key.kind).into() };
         let record = record_of(&self.tables, &key, &self.pid)?;
         let value = self.tables.encode_value(&(&*self.key.key, &self.pid), &[])?;
@@ -87,7 +90,7 @@ impl Instance {
             let book = state.durable.as_ref().filter(|_| state.is_all_stored());
             let book = book
                 .filter(|it| it.marker.is_written && it.ledger.lines.is_empty() && !it.is_dirty);
-            book.map(|book| book.marker.id)
+            book.and_then(|book| book.marker.id)
         };
         if let Some(id) = id
             && let Ok(permit) = WritePermit::wait(&self.tables, &self.pid, 0).await

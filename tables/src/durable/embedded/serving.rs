@@ -70,7 +70,7 @@ pub(in crate::durable) fn release(
 
 pub(in crate::durable) fn wake(instance: &Arc<Instance>, marker: u64) -> Response {
     instance.change_ledger(|_| ());
-    let is_own = instance.state.lock().book().marker.id == marker;
+    let is_own = instance.state.lock().book().marker.id == Some(marker);
     done_if(instance, !is_own)
 }
 
