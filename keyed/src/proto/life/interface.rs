@@ -60,6 +60,8 @@ pub(crate) enum Event<H, C, G> {
     Requested(Request<C>),
     /// The key was kept, casts have arrived for it, or a connection has changed.
     Prompted,
+    /// A node has connected, so an earlier failure to start may have had its cause in a partition that is over.
+    Reconnected,
     /// Follows [`Action::Create`].
     Created { instance: Instance<H>, gate: Option<G>, request: Option<Request<C>> },
     /// Follows [`Action::Queue`], once the window has room.
@@ -82,6 +84,9 @@ pub(crate) enum Event<H, C, G> {
 pub(crate) enum End {
     /// A start that fails for lack of a store does not count, so that casts outlast an outage.
     FailedStart { failure: Failure, counts: bool },
+    /// A start has failed for lack of a store, but a node has connected since it began. Callers do not get that error, because
+    /// the key may have run well on the other side of a partition until this host won the shard back.
+    OutdatedStart,
     /// `was_used` if the instance has taken a message, and `is_young` if it has run for less than `START_PAUSE`.
     Exit { was_used: bool, is_young: bool },
 }

@@ -17,6 +17,7 @@ impl<H, C, G> Life<H, C, G> {
         match event {
             Event::Requested(request) => self.on_requested(request, cx),
             Event::Prompted => self.resume(cx),
+            Event::Reconnected => self.forget_failure(),
             Event::Created { instance, gate, request } => {
                 self.on_created(instance, gate, request, cx);
             }
@@ -149,7 +150,7 @@ impl<H, C, G> Life<H, C, G> {
 
         let refusal = match &end {
             End::FailedStart { failure, .. } if cx.is_open => Refusal::Start(failure.clone()),
-            End::FailedStart { .. } | End::Exit { .. } => Refusal::Later,
+            End::FailedStart { .. } | End::OutdatedStart | End::Exit { .. } => Refusal::Later,
         };
         removed.answer(&Err(refusal), cx);
 
@@ -176,7 +177,7 @@ impl<H, C, G> Life<H, C, G> {
                 self.begin_pause(None, failures + 1, cx);
             }
             End::Exit { is_young: true, .. } if cx.is_kept => self.begin_pause(None, 0, cx),
-            End::Exit { .. } => self.resume(cx),
+            End::OutdatedStart | End::Exit { .. } => self.resume(cx),
         }
     }
 
@@ -194,6 +195,13 @@ impl<H, C, G> Life<H, C, G> {
 
         let failures = failures % FAILURES_MAX;
         self.set_pause(Some(Pause { until: cx.now + START_PAUSE, failure, failures }));
+    }
+
+    /// Lets the callers during a pause wait for the next start, instead of failing as the last one did.
+    fn forget_failure(&mut self) {
+        if let Some(pause) = self.between_mut().and_then(|between| between.pause.as_mut()) {
+            pause.failure = None;
+        }
     }
 
     fn on_elapsed(&mut self, check: &Check, cx: &mut Context<H, C, G>) {

@@ -192,3 +192,33 @@ fn a_singleton_with_one_candidate_runs_in_a_partition() {
         Ok(())
     });
 }
+
+/// Sequence: a node that is cut off begins to start keys, which wait for the store. Some of these starts fail just before the
+/// partition heals, and others just after. The node then wins its shards back, in which the larger side was running those keys.
+#[test]
+fn starts_that_a_partition_has_failed_do_not_fail_the_calls_after_it() {
+    seeds(2).run(async |world| {
+        let [a, b, c] = start(&world, ["a", "b", "c"], Store::Voters).await?;
+        let tally = |node: &Node, key: u32| node.keyed::<Tally>("tallies").get(key.to_string());
+        world.partition(&[&c], &[&a, &b]);
+        sleep(secs(15)).await;
+
+        for key in 0..60 {
+            tally(&a, key).total().await?;
+        }
+        for key in 0..60 {
+            c.task(tally(&c, key).total().into_future());
+            sleep(secs(1) / 10).await;
+        }
+
+        world.heal();
+        for _ in 0..30 {
+            let calls = (0..60).map(|key| a.task(tally(&a, key).total().into_future()));
+            for call in calls.collect::<Vec<_>>() {
+                assert_eq!(call.await??, 0);
+            }
+            sleep(secs(1) / 10).await;
+        }
+        Ok(())
+    });
+}
