@@ -24,14 +24,16 @@ const durable = {
   queries: ({ node, q, sort = 'age' }) => ({ messages: { name: 'durable_messages', node, filter: q, sort, limit: 100 } }),
   draw({ messages }, place) {
     // Every node with the store reports the same rows.
-    const rows = [...groupBy(messages.rows, row => row.id).values()].map(([row]) => row);
+    const [stored, unreadable] = [messages.rows.filter(row => row.id), messages.rows.filter(row => !row.id)];
+    const rows = [...groupBy(stored, row => row.id).values()].map(([row]) => row);
     const actor = (key, title) => ({ key, title, long: true, show: row => link({ ...place, q: row[key] }, row[key]) });
     const figures = [{ key: 'age', title: 'Age', as: 'span' }, counter('attempts', 'Attempts', { warn: 1 }), counter('waiting', 'Waiting', { hint: 'This message and the later ones from its sender to its receiver' })];
     const columns = [{ key: 'id', title: 'Id', show: row => el('code', null, row.id) }, actor('sender', 'Sender'), actor('receiver', 'Receiver'), { key: 'method', title: 'Method' },
       { key: 'state', title: 'State', show: row => [mark(row.error ? 'warn' : 'good'), row.state] }, ...figures.map(sortedBy(place, 'age')), { key: 'error', title: 'Last error', long: true }];
-    const failures = [...groupBy(messages.heads.filter(head => head.error), head => head.error)];
-    const answered = { ...messages, heads: messages.heads.filter(head => !head.error), total: messages.rows.length };
-    const empty = !messages.heads.some(head => head.isKnown) ? 'No node lists stored messages.' : place.q ? 'No message matches.' : 'No message is waiting.';
+    const failing = [...messages.heads.filter(head => head.error), ...unreadable.map(row => ({ node: row.from, error: row.error }))];
+    const failures = [...groupBy(failing, head => head.error)];
+    const answered = { ...messages, heads: messages.heads.filter(head => !head.error), total: stored.length };
+    const empty = !messages.heads.some(head => head.isKnown) ? 'No node lists stored messages.' : unreadable.length > 0 ? 'The store cannot be read.' : place.q ? 'No message matches.' : 'No message is waiting.';
     return [card('messages', 'Durable messages', ['the first from each sender to each receiver; show only ', link({ ...place, q: 'failing' }, 'failing ones')], listingOfSome(columns, answered, rows, empty),
       failures.map(([error, heads]) => el('p', { class: 'warn' }, mark('warn'), `${some(heads.map(head => head.node))}: ${error}`)),
       messages.heads.some(head => head.isCut) && note('There are more, and only the first 1,000 are sorted. Search to see the others.'),

@@ -2,6 +2,7 @@
 
 use starlings::inspection::{Query, Report};
 use starlings::tables::durable::Control;
+use starlings_testing::DatabaseFault;
 
 use super::*;
 
@@ -82,6 +83,26 @@ fn a_filter_or_a_higher_limit_finds_the_messages_beyond_the_first_thousand() {
         assert_eq!(list(&node, "absent/2099").await?.total, 1);
         let all = node.report(node.name(), Query::new("durable_messages").limit(2000)).await?;
         assert_eq!(all.rows.len(), 1100);
+        Ok(())
+    });
+}
+
+#[test]
+fn the_report_gives_the_cause_while_the_store_cannot_be_read() {
+    on_three(seeds(1), async |world, [a, b, c]| {
+        account(&a, "k").tell(late(&a), 1, 1).await?;
+        world.partition(&[&a], &[&b, &c]);
+        world.break_database(&[&a], DatabaseFault::Unreachable);
+        sleep(secs(15)).await;
+
+        let listed = list(&a, "late/").await?;
+        assert_eq!((listed.total, first(&listed, "state").as_str()), (1, "unreadable"));
+        let cause = a.tables().waiting_messages(1, |_| true).await.unwrap_err().to_string();
+        assert!(first(&listed, "error").ends_with(&cause), "{listed:?} lacks: {cause}");
+
+        world.heal();
+        sleep(secs(15)).await;
+        assert_eq!(first(&list(&a, "late/").await?, "receiver"), "late/k");
         Ok(())
     });
 }
