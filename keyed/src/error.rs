@@ -23,7 +23,7 @@ pub enum KeyedError {
     )]
     Unavailable(String),
     /// Two nodes have declared the kind with different numbers of shards or different actor types, or the caller expects
-    /// another actor type.
+    /// another actor type. It is also the error of `keep` on residents, and of `start` on other keyed actors.
     /// When two such nodes connect, the one that declared the kind later stops running it after a few seconds. To
     /// change the number of shards, stop the kind on all nodes first.
     #[error("the actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
@@ -34,14 +34,14 @@ pub enum KeyedError {
     )]
     Full(NodeId),
     /// The actor failed to start. Messages to its key fail with this error for 1 s, and the next message after that
-    /// tries to start it again.
+    /// tries to start it again. It is also the error of a message to a resident that does not exist, or that backs off.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
-    /// `keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time.
+    /// `keep`, `release`, `start` or `stop` took effect on the node that hosts the key, but no other node confirmed the change in time.
     /// Other nodes may still receive it later.
     /// It is safe to repeat the call.
     #[error(
-        "`keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time: the change may be lost if the hosting node fails"
+        "the change took effect on the node that hosts the key, but no other node confirmed it in time: the change may be lost if the hosting node fails"
     )]
     Unconfirmed,
     /// The call has failed.
@@ -60,6 +60,22 @@ pub enum KeyedError {
         "{0} hosts this key, but runs Starlings 0.1.2 or earlier, which cannot passivate an actor on request: upgrade that node"
     )]
     Unsupported(NodeId),
+    /// A resident already has this id, and keeps running.
+    #[error("a resident already has the id {0:?}: stop it first, or choose another id")]
+    InUse(String),
+    /// The arguments of a resident cannot be encoded, or its host cannot decode them. Nothing was started.
+    #[error("cannot encode or decode the arguments of the resident: {}", Escaped(.0))]
+    BadArguments(String),
+    /// The encoded arguments of a resident are too large. Nothing was started.
+    #[error(
+        "the arguments of the resident have {bytes} bytes, but the limit is {bytes_max}: store the data elsewhere, and pass its key"
+    )]
+    TooLarge {
+        /// The size of the encoded arguments in bytes.
+        bytes: usize,
+        /// The limit in bytes.
+        bytes_max: usize,
+    },
 }
 
 impl KeyedError {
@@ -72,7 +88,13 @@ impl KeyedError {
             | Self::Start(_)
             | Self::Unconfirmed
             | Self::Undelivered => true,
-            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) | Self::Unsupported(_) => false,
+            Self::BadKind
+            | Self::BadKey(_)
+            | Self::Mismatch(_)
+            | Self::Unsupported(_)
+            | Self::InUse(_)
+            | Self::BadArguments(_)
+            | Self::TooLarge { .. } => false,
             Self::Call(error) => error.is_retry_safe(),
             Self::Cast(error) => {
                 !matches!(error, CastError::BadMessage(_) | CastError::TooLarge { .. })
@@ -93,6 +115,9 @@ impl KeyedError {
             Self::Unconfirmed => "Unconfirmed",
             Self::Undelivered => "Undelivered",
             Self::Unsupported(_) => "Unsupported",
+            Self::InUse(_) => "InUse",
+            Self::BadArguments(_) => "BadArguments",
+            Self::TooLarge { .. } => "TooLarge",
             Self::Call(error) => error.kind(),
             Self::Cast(error) => error.kind(),
         }

@@ -1,11 +1,13 @@
-//! The report `keyed`, which has one row for each kind that the node hosts.
+//! The reports `keyed` and `residents`, which have one row for each kind and each resident that the node hosts.
 
+use starlings_registry::Key;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::service::INSPECTION_WAIT_MAX;
-use starlings_runtime::{Node, NodeId};
+use starlings_runtime::{AnyPid, Node, NodeId};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::host::{Host, HostMethods as _};
+use crate::host::{Host, HostMethods as _, ListResidents, ResidentStatus};
 use crate::kind::KeyedActors as _;
 use crate::proto::KindInfo;
 use crate::service;
@@ -29,13 +31,19 @@ const KEYED: &[&str] = &[
     "dropped_values",
 ];
 
+const RESIDENTS: &[&str] = &["kind", "id", "state", "pid", "failures", "last_error"];
+
 pub(crate) fn add(node: &Node) {
     Reports::of(node).add("keyed", KEYED, fill);
 }
 
+/// Adds the report `residents`, unless the node has it already.
+pub(crate) fn add_residents(node: &Node) {
+    Reports::of(node).add("residents", RESIDENTS, fill_residents);
+}
+
 async fn fill(node: Node, mut rows: Rows) -> Rows {
-    let hosts: Vec<_> = service::of(&node)
-        .read(|state| state.own_hosts().map(|(kind, host)| (kind.clone(), host.clone())).collect());
+    let hosts = own_hosts(&node);
     let ask = |(kind, host)| (kind, node.pid::<Host>(&host).counts().send());
     let asked: Vec<_> = hosts.into_iter().map(ask).collect();
     let kinds = node.kinds();
@@ -50,6 +58,43 @@ async fn fill(node: Node, mut rows: Rows) -> Rows {
         rows.push(row);
     }
     rows
+}
+
+async fn fill_residents(node: Node, mut rows: Rows) -> Rows {
+    let mut asked = Vec::new();
+    for (kind, host) in own_hosts(&node) {
+        let (sender, statuses) = oneshot::channel();
+        node.notify(&host, ListResidents(sender));
+        asked.push((kind, statuses));
+    }
+
+    let deadline = Instant::now() + INSPECTION_WAIT_MAX;
+    for (kind, statuses) in asked {
+        let Ok(Ok(mut statuses)) = timeout_at(deadline, statuses).await else {
+            rows.push([kind.as_str().into(), Cell::Empty, "unknown".into()]);
+            continue;
+        };
+
+        let began = Instant::now();
+        statuses.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        for ResidentStatus { id, state, pid, failures, last_error } in statuses {
+            rows.push([
+                kind.as_str().into(),
+                Cell::from(&*id),
+                state.into(),
+                pid.into(),
+                failures.into(),
+                last_error.as_deref().into(),
+            ]);
+        }
+        rows.note_cost(began.elapsed());
+    }
+    rows
+}
+
+fn own_hosts(node: &Node) -> Vec<(Key, AnyPid)> {
+    service::of(node)
+        .read(|state| state.own_hosts().map(|(kind, host)| (kind.clone(), host.clone())).collect())
 }
 
 fn placement_cells(info: &KindInfo, node: &NodeId) -> Vec<Cell> {

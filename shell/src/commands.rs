@@ -15,6 +15,7 @@ mod names;
 pub(crate) mod nodes;
 mod placed;
 mod reports;
+mod residents;
 mod spawning;
 mod table;
 pub(crate) mod tables;

@@ -37,7 +37,7 @@ use starlings::NodeBuilder;
 use starlings::tables::TableKey;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{Interface, OperationKind};
-use starlings_runtime::{DuplicateType, Referent, Remote, RemoteFunction};
+use starlings_runtime::{DuplicateType, Referent, Remote, RemoteFunction, Spawnable};
 use stored::Store;
 
 /// The environment variable that makes [`Schemas::check`] rewrite the file.
@@ -172,6 +172,13 @@ impl Schemas {
     pub fn saved<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
         self.stores.push(Store::other(name, StoredType::of::<T>(Stores::States)));
         self
+    }
+
+    /// Adds the methods and the arguments of a kind of residents. The arguments count as stored values, because a later
+    /// build restarts the residents that an earlier one has started.
+    pub fn residents<A: Spawnable>(self, kind: &str) -> Self {
+        let name = format!("arguments of {kind}");
+        self.with_interface(Interface::of::<A>()).saved::<A::Args>(&name)
     }
 
     /// Adds a value of a type for which the lock cannot make up its own, such as one with a validated id or a tagged enum.

@@ -40,6 +40,7 @@ impl Host {
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
                 self.refresh_kept_of(shard, cx);
+                self.sweep_residents(shard);
             }
         }
         // This also starts a fetch if the node has learned by now that it gets no replica.

@@ -18,6 +18,7 @@ pub(super) enum Trouble {
     Crash,
     Kill,
     Skew,
+    KeepsFailing,
 }
 
 #[derive(Debug)]
@@ -45,6 +46,7 @@ impl Trouble {
             Self::Crash => "a keyed actor crashed",
             // Its state was not handed off. `Keyed::shutdown` and `shutdown_within` allow more time.
             Self::Kill => "killed a keyed actor that did not stop",
+            Self::KeepsFailing => "a resident keeps failing, and is restarted with a backoff",
             Self::Skew => {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"
             }
@@ -59,6 +61,7 @@ impl Trouble {
             Self::DroppedValue => Some("KeyedStateDropped"),
             Self::NoRoom => Some("KeyedFull"),
             Self::Kill => Some("KeyedKilled"),
+            Self::KeepsFailing => Some("ResidentKeepsFailing"),
             Self::Overrun | Self::Crash | Self::Skew => None,
         }
     }

@@ -3,7 +3,7 @@
 use super::Run;
 use super::{
     Command, actors, caches, control, diagnostics, durable, groups, inspect, jobs, methods, names,
-    nodes, placed, reports, spawning, tables,
+    nodes, placed, reports, residents, spawning, tables,
 };
 
 macro_rules! commands {
@@ -83,6 +83,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
 
     ["Singletons and keyed actors"]
     later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's shards (slots) of keyed actors";
+    later residents::list: "residents" "[filter TEXT] [limit N]" "lists the residents of all nodes with their states, those that keep failing first";
     later placed::spread: "spread" "[KIND]" "starts rebalancing keyed actors across nodes immediately; KIND is the name of one keyed actor type";
     later placed::open: "keyed open" "KIND" "hosts demo counters, one per key, on this node as a keyed actor type named KIND; a counter keeps its value when moved to another node";
     later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the keyed counter for KEY; the methods are `add N` and `get`";

@@ -204,6 +204,41 @@ async fn an_attached_shell_shows_singletons_unless_the_program_has_its_own_place
     assert_eq!(attach(&shop, "placed").await, "own");
 }
 
+struct Import;
+
+#[starlings::actor(name = "shop.import")]
+impl Import {
+    fn init(is_readable: bool) -> Result<Self, &'static str> {
+        if is_readable { Ok(Self) } else { Err("no such file") }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attached_shell_lists_the_residents_of_other_nodes_with_the_failing_ones_first() {
+    let shop = shop().await;
+    assert_eq!(attach(&shop, "residents").await, json!({"rows": [], "total": 0, "not_asked": {}}));
+
+    let builder = Node::builder("host@h2").listen("127.0.0.1:0").cookie(COOKIE);
+    let host = builder.port_mapper(None).start().await.unwrap();
+    shop.connect_to(host.name()).at(host.address().unwrap()).await.unwrap();
+    let imports = Keyed::<Import>::residents().shards(4).into_child("imports");
+    Supervisor::one_for_one().child(imports).start(&host).await.unwrap();
+    for (id, is_readable) in [("a", true), ("z", false)] {
+        let imports = shop.keyed::<Import>("imports");
+        imports.start(id, is_readable).await.unwrap();
+        assert_eq!(imports.via(id).pid().await.is_ok(), is_readable);
+    }
+
+    let listed = attach(&shop, "residents limit 1").await;
+    let first = &listed["rows"][0];
+    assert_eq!(
+        [&listed["total"], &first["node"], &first["id"]],
+        [&json!(2), &json!("host@h2"), &json!("z")]
+    );
+    assert!(first["last_error"].as_str().unwrap().contains("no such file"), "{first}");
+    assert_eq!(attach(&shop, "residents filter running").await["rows"][0]["id"], "a");
+}
+
 #[tokio::test]
 async fn the_node_logs_kill_and_exit_with_the_name_of_the_shell() {
     let log = Log::default();

@@ -12,6 +12,7 @@ mod planted;
 mod probe;
 mod processes;
 mod repeating;
+mod residents;
 mod runtime;
 mod saved_state;
 mod scale;

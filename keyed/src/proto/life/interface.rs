@@ -89,6 +89,8 @@ pub(crate) enum End {
     OutdatedStart,
     /// `was_used` if the instance has taken a message, and `is_young` if it has run for less than `START_PAUSE`.
     Exit { was_used: bool, is_young: bool },
+    /// A resident has crashed or failed to start several times in a row, and backs off.
+    Repeated { failure: Failure, was_used: bool, pause: Duration },
 }
 
 /// The instance that receives the messages of the key.

@@ -17,7 +17,7 @@ impl<H, C, G> Life<H, C, G> {
         match event {
             Event::Requested(request) => self.on_requested(request, cx),
             Event::Prompted => self.resume(cx),
-            Event::Reconnected => self.forget_failure(),
+            Event::Reconnected => self.forget_failure(cx.now),
             Event::Created { instance, gate, request } => {
                 self.on_created(instance, gate, request, cx);
             }
@@ -149,8 +149,13 @@ impl<H, C, G> Life<H, C, G> {
         let Some(mut removed) = removed else { return };
 
         let refusal = match &end {
-            End::FailedStart { failure, .. } if cx.is_open => Refusal::Start(failure.clone()),
-            End::FailedStart { .. } | End::OutdatedStart | End::Exit { .. } => Refusal::Later,
+            End::FailedStart { failure, .. } | End::Repeated { failure, .. } if cx.is_open => {
+                Refusal::Start(failure.clone())
+            }
+            End::FailedStart { .. }
+            | End::OutdatedStart
+            | End::Repeated { .. }
+            | End::Exit { .. } => Refusal::Later,
         };
         removed.answer(&Err(refusal), cx);
 
@@ -170,18 +175,30 @@ impl<H, C, G> Life<H, C, G> {
 
         match end {
             End::FailedStart { failure, counts } => {
-                self.begin_pause(Some(failure), failures + u32::from(counts), cx);
+                self.begin_pause(Some(failure), failures + u32::from(counts), START_PAUSE, cx);
+            }
+            End::Repeated { failure, was_used, pause } => {
+                let failures = if was_used { 0 } else { failures + 1 };
+                self.begin_pause(Some(failure), failures, pause, cx);
             }
             // A sender, the backlog or `keep` would start the next instance at once, and it could exit in the same way.
             End::Exit { was_used: false, is_young } if is_young || cx.has_backlog => {
-                self.begin_pause(None, failures + 1, cx);
+                self.begin_pause(None, failures + 1, START_PAUSE, cx);
             }
-            End::Exit { is_young: true, .. } if cx.is_kept => self.begin_pause(None, 0, cx),
+            End::Exit { is_young: true, .. } if cx.is_kept => {
+                self.begin_pause(None, 0, START_PAUSE, cx);
+            }
             End::OutdatedStart | End::Exit { .. } => self.resume(cx),
         }
     }
 
-    fn begin_pause(&mut self, failure: Option<Failure>, failures: u32, cx: &mut Context<H, C, G>) {
+    fn begin_pause(
+        &mut self,
+        failure: Option<Failure>,
+        failures: u32,
+        time: Duration,
+        cx: &mut Context<H, C, G>,
+    ) {
         // A successor that is already waiting gives its casts back, so that they wait with the key.
         self.discard_next(cx);
 
@@ -194,12 +211,15 @@ impl<H, C, G> Life<H, C, G> {
         }
 
         let failures = failures % FAILURES_MAX;
-        self.set_pause(Some(Pause { until: cx.now + START_PAUSE, failure, failures }));
+        self.set_pause(Some(Pause { until: cx.now + time, failure, failures }));
     }
 
-    /// Lets the callers during a pause wait for the next start, instead of failing as the last one did.
-    fn forget_failure(&mut self) {
-        if let Some(pause) = self.between_mut().and_then(|between| between.pause.as_mut()) {
+    /// Lets the callers during a pause wait for the next start, instead of failing as the last one did. A resident's
+    /// backoff is too long to wait for.
+    fn forget_failure(&mut self, now: Duration) {
+        if let Some(pause) = self.between_mut().and_then(|between| between.pause.as_mut())
+            && pause.until <= now + START_PAUSE
+        {
             pause.failure = None;
         }
     }

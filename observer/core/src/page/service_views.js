@@ -5,15 +5,27 @@ const counter = (key, title, more) => ({ key, title, as: 'count', ...more });
 /** Like `listing`, for a report that some nodes lack without being out of date. */
 const listingOfSome = (columns, report, rows, empty) => listing(columns, { ...report, heads: report.heads.filter(head => head.late != null || head.error) }, rows, empty);
 
+/** The report `residents` has the kind and the id in two columns, so `kind/` finds the kind, and `kind/id` the id. */
+const residentFilter = text => text?.split('/').filter(part => part).at(-1);
+
 const keyed = {
   title: 'Keyed',
-  queries: ({ node, q, sort = 'rate' }) => ({ kinds: { name: 'keyed', node, limit: 256 }, keys: { name: 'keys', node, filter: q, sort, limit: 50 } }),
-  draw({ kinds, keys }, place) {
+  queries: ({ node, q, sort = 'rate' }) => ({
+    kinds: { name: 'keyed', node, limit: 256 },
+    keys: { name: 'keys', node, filter: q, sort, limit: 50 },
+    residents: { name: 'residents', node, filter: residentFilter(q), sort: 'failures', limit: 50 },
+  }),
+  draw({ kinds, keys, residents }, place) {
     const KIND = { key: 'kind', title: 'Keyed actor type', long: true, show: row => link({ ...place, q: `${row.kind}/` }, row.kind) };
     const figures = [counter('shards', 'Shards'), counter('moving', 'Moving'), counter('actors', 'Actors'), counter('starts', 'Starts'), counter('passivations', 'Passivations'), counter('moves', 'Shards given up'),
       counter('failed_starts', 'Failed starts', { warn: 1 }), counter('refused', 'Refused as full', { warn: 1 }), counter('crashes', 'Crashes', { warn: 1 })];
     const rows = kinds.rows.sort((one, other) => byName(one.kind, other.kind) || byName(one.from, other.from));
+    const RESIDENT = [{ key: 'kind', title: 'Keyed actor type', long: true }, { key: 'id', title: 'Id', long: true }, NODE, { key: 'state', title: 'State' }, PID,
+      counter('failures', 'Failures in a row', { warn: 1 }), { key: 'last_error', title: 'Last error', long: true }];
+    const residentCards = residents.heads.some(head => head.isKnown)
+      ? [card('residents', 'Residents', 'those that keep failing first', listingOfSome(RESIDENT, residents, residents.rows, 'No resident matches.'))] : [];
     return [card('kinds', 'Keyed actor types', 'counted since each node declared the type', listingOfSome([KIND, NODE, ...figures], kinds, rows, 'No node hosts keyed actors.')),
+      ...residentCards,
       card('keys', 'Keys and singletons', 'the busiest first; click a column heading to sort', listing([KEY, PID, ...DOING, ...[...MAILBOX.slice(0, 4), counter('handled', 'Handled')].map(sortedBy(place, 'rate'))],
         keys, keys.rows, 'No keyed actor or singleton matches.'))];
   },
