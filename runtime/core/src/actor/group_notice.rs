@@ -42,8 +42,18 @@ impl Node {
     /// Records that a local actor joins a process group, so that the registry is told when it takes no more messages.
     #[doc(hidden)]
     pub fn note_group_member(&self, pid: &AnyPid) {
-        if let Some(cell) = self.cell_of(pid) {
-            cell.core().note(Milestone::JoinedGroup, Milestone::Closing);
+        let Some(cell) = self.cell_of(pid) else { return };
+        let core = cell.core();
+        let is_first_join = !core.has_joined_group();
+        core.note(Milestone::JoinedGroup, Milestone::Closing);
+
+        // The drain of a supervisor's node may have begun before this child has started.
+        if is_first_join
+            && core.is_supervised()
+            && core.parent().is_some_and(|parent| !parent.is_local() && parent.is_on_leaving_node())
+            && let Some(registry) = self.registry()
+        {
+            registry.on_parent_leaving(self, pid);
         }
     }
 }

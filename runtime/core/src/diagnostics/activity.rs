@@ -47,6 +47,8 @@ struct Details {
     waits: Vec<Weak<Wait>>,
     /// Whether the node checks this actor for [deadlocks](super::deadlocks).
     is_listed: bool,
+    /// Whether a stop has found replies that the actor owes.
+    owes_replies: bool,
     /// Describes the deadlock in which the actor's `init` was found.
     start_cycle: Option<Box<str>>,
 }
@@ -87,6 +89,10 @@ impl Activity {
     pub(crate) fn note_tick(&self) {
         let next = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
         self.details.lock().get_or_insert_default().drawn_for_tick = Some(next);
+    }
+
+    pub(crate) fn note_owed_replies(&self, owes_replies: bool) {
+        self.details.lock().get_or_insert_default().owes_replies = owes_replies;
     }
 
     /// Records that the handler has returned. Returns whether it was timed.
@@ -203,6 +209,11 @@ impl Activity {
     pub(crate) fn is_handling_tick(&self) -> bool {
         let drawn = Some(self.drawn.load(Relaxed));
         self.details.lock().as_mut().is_some_and(|details| details.drawn_for_tick == drawn)
+    }
+
+    /// Whether a stop waits for the actor's deferred replies. It is updated only during a stop.
+    pub(crate) fn owes_replies(&self) -> bool {
+        self.details.lock().as_ref().is_some_and(|details| details.owes_replies)
     }
 
     /// Whether the actor is in the handler of an event. All events share the last index.

@@ -14,7 +14,7 @@ mod tests;
 
 use std::time::Duration;
 
-pub(crate) use hold::TimerHold;
+pub(crate) use hold::{NODE_HOLD_MAX, TimerHold};
 pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
 
 use crate::call::CALL_TIMEOUT_DEFAULT;
@@ -81,6 +81,12 @@ impl Schedule {
         let end_of_work = self.end_of_work()?;
         let reserve = self.deadline().unwrap_or(Duration::MAX).saturating_sub(end_of_work);
         Some(end_of_work.saturating_add(CALL_TIMEOUT_DEFAULT.min(reserve / 2)))
+    }
+
+    /// When the handlers that were already running at the end of work are killed. The other half stays for `terminate`.
+    pub(crate) fn end_of_handlers(&self) -> Option<Duration> {
+        let end_of_work = self.end_of_work()?;
+        Some(end_of_work + self.deadline()?.saturating_sub(end_of_work) / 2)
     }
 
     /// When the node refuses calls at the latest, so that the last one that it accepts has the time of a whole call.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::service::Phase;
-use starlings_runtime::{BoxFuture, Node};
+use starlings_runtime::{BoxFuture, Node, Reply, Supervisor, actor, spec};
 use tokio::time::Instant;
 
 use crate::fixture::parts;
@@ -66,4 +66,44 @@ async fn the_deadline_names_the_phase_and_the_step_that_it_cuts_off() {
     node.shutdown_within(10 * SECOND).await;
     assert_eq!(node.late_phase(), Some("handoff"));
     assert!(log.text().contains("phase=\"handoff\" step=\"slow\""), "{}", log.text());
+}
+
+struct Stuck(Option<Reply<()>>);
+
+#[actor(crate = starlings_runtime)]
+impl Stuck {
+    fn init() -> Self {
+        Self(None)
+    }
+
+    #[cast]
+    async fn hang(&self) {
+        pending::<()>().await;
+    }
+
+    #[call]
+    fn keep(&mut self, reply: Reply<()>) {
+        self.0 = Some(reply);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_names_the_actors_that_owe_replies_and_those_that_are_killed() {
+    let (node, log) = (node_with(30 * SECOND), Log::default());
+    let _listening = log.listen();
+    let child = |name: &str| spec::<Stuck>(()).id(name).name(name);
+    let tree = Supervisor::one_for_one().child(child("a")).child(child("b")).child(child("c"));
+    tree.start(&node).await.unwrap();
+
+    let _call = node.get::<Stuck>("a").keep().timeout(60 * SECOND).send();
+    for name in ["b", "c"] {
+        node.get::<Stuck>(name).hang().unwrap();
+    }
+    node.shutdown_within(27 * SECOND).await;
+
+    let kind = std::any::type_name::<Stuck>();
+    for field in [format!("owing_replies={kind:?}"), format!("count=2 killed={kind:?}")] {
+        assert!(log.text().contains(&field), "{}", log.text());
+    }
+    assert_eq!(node.late_phase(), None);
 }

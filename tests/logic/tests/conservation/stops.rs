@@ -4,7 +4,9 @@
 //! A [`Case`] puts a [`Load`] on a pipeline whose stages reach each other by one kind of address, and performs a
 //! [`Stop`]. Each seed tries finite work at every address, and each other load at one address, so seven consecutive seeds
 //! cover all combinations. The seed also chooses the start order, and what the stages do besides their work.
+//! When a node drains, a `bystander` may run beside the pipeline.
 
+mod bystander;
 mod case;
 mod pipeline;
 mod stage;
@@ -91,6 +93,19 @@ fn a_unit_waits_for_restarts_at_any_depth_and_for_the_tasks_of_remote_children()
         World::seeds(1)
             .allow_nondeterminism()
             .run(async |world| Ok(run_in_world(&world, case).await?));
+    }
+}
+
+#[test]
+fn a_bystander_does_not_suffer_from_the_long_drain_of_its_node() {
+    for load in [Load::Finite, Load::EndlessMessages, Load::HangingHandler] {
+        for address in [Address::LocalName, Address::Key, Address::OwnedChild] {
+            let case = Case::new(Stop::Service, address, load, Clock::Virtual, 1);
+            let case = Case { has_bystander: true, ..case };
+            World::seeds(1)
+                .allow_nondeterminism()
+                .run(async |world| Ok(run_in_world(&world, case).await?));
+        }
     }
 }
 

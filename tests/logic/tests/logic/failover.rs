@@ -257,8 +257,8 @@ impl Clerk {
     }
 }
 
-/// Goal: an actor on a draining node stays in its group while it works, but is not picked. A remote child that stops with
-/// that node finishes its work too.
+/// Goal: an actor on a draining node stays in its group while it works, but is not picked. So does a remote child that
+/// stops with that node.
 #[test]
 fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
     simulate(async |world| {
@@ -277,8 +277,8 @@ fn nothing_that_ends_with_a_draining_node_is_picked_or_cut_short() {
             |pid: &Pid<Clerk>, n| pid.serve(n, Duration::from_secs(n)).timeout(DEADLINE).send();
         let calls = (serve(&leaving, 2), serve(&b.named("placed").unwrap(), 4));
         let meanwhile = async {
-            until(DEADLINE, async || members().len() < 3).await.unwrap();
-            assert!(members().contains(leaving.any()));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(members().len(), 3);
             for pick in [Pick::RoundRobin, Pick::RoundRobin, Pick::Random, Pick::ByKey("k")] {
                 assert_eq!(b.groups().pick("clerks", pick).as_ref(), Some(staying.any()));
             }

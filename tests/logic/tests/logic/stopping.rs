@@ -2,7 +2,9 @@
 
 mod background;
 mod broadcasts;
+mod bystanders;
 mod chains;
+mod groups;
 mod last_hosts;
 mod late_casts;
 mod links;

@@ -6,6 +6,7 @@
 //! each other work unseen, so a unit that stops asks again until the counts stay the same.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 use tokio::sync::oneshot;
@@ -62,7 +63,7 @@ impl Node {
     }
 
     /// The connected peers on which an actor has started children.
-    pub(super) fn hosts_below(&self, parent: &Core) -> Vec<Arc<Peer>> {
+    pub(crate) fn hosts_below(&self, parent: &Core) -> Vec<Arc<Peer>> {
         let nodes = parent.read_bonds(|bonds| bonds.family.children.nodes.clone());
         let peers = nodes.iter().flatten().map(|node| self.peer(node));
         peers.filter(|peer| peer.has_session()).collect()
@@ -110,6 +111,9 @@ impl Node {
 
             let answers = node.ask_remote_members(&list(), is_stopping);
             let count = accepted.wrapping_add(sum_of(answers).await);
+            if is_stopping && peer.is_leaving.load(Ordering::Acquire) {
+                node.leave_groups(&list()).await;
+            }
             peer.flush_lanes(&node).await;
             let _ = peer.answer(LaneKey::RETURNS, &Header::Reply { call }, &mut |out| {
                 out.end().extend(count.to_le_bytes());

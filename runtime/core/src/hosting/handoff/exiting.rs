@@ -148,9 +148,18 @@ impl Handoff {
         Some(if is_singleton { time_left.min(CALL_TIMEOUT_DEFAULT) } else { time_left })
     }
 
+    pub(crate) fn host_pid(&self) -> Option<&AnyPid> {
+        Some(&self.host.get()?.pid)
+    }
+
+    /// The `shutdown` time of a keyed instance's type.
+    pub(crate) fn hosted_shutdown_time(&self) -> Option<Duration> {
+        Some(self.host.get()?.shutdown_time)
+    }
+
     /// How much time a keyed instance has left to exit: the rest of its time for messages, and then its `shutdown` time.
     pub(crate) fn hosted_stop_time(&self) -> Option<Duration> {
-        let shutdown_time = self.host.get()?.shutdown_time;
+        let shutdown_time = self.hosted_shutdown_time()?;
         Some(self.work_time_left().unwrap_or_default().saturating_add(shutdown_time))
     }
 

@@ -32,8 +32,8 @@ pub(crate) struct Marks {
 /// Where work has come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
-    /// A member without a mark, which may be handling a one-shot timer or the item of a stream. That may be periodic, so these
-    /// messages are awaited only once, after all other work.
+    /// A member without a mark, which may be handling a one-shot timer or the item of a stream, or a broadcast from outside.
+    /// That may be periodic, so these messages are awaited only once, after all other work.
     Background,
     Outside,
     Inside,

@@ -33,6 +33,7 @@ pub(super) struct Case {
     pub(super) has_timers: bool,
     /// A call is under way, whose task outlasts the items and then calls the last stage, unless that stage has the call.
     pub(super) has_request: bool,
+    pub(super) has_bystander: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -129,11 +130,15 @@ impl Case {
                 && load != Load::Backlogs,
             has_timers: random.below(2) == 0 && !matches!(load, Load::Backlogs | Load::Restart),
             has_request: random.below(2) == 0 && load == Load::Finite,
+            has_bystander: random.below(3) > 0
+                && matches!(stop, Stop::Node | Stop::Service)
+                && clock == Clock::Virtual,
         }
     }
 
     pub(super) fn node_names(self) -> &'static [&'static str] {
-        let has_remote_caller = self.stop.is_of_node() && self.address == Address::Pid;
+        let has_remote_caller =
+            self.has_bystander || (self.stop.is_of_node() && self.address == Address::Pid);
         if has_remote_caller || self.has_successors() || self.address == Address::PlacedChild {
             &["home", "other"]
         } else {
@@ -186,6 +191,20 @@ impl Case {
         } else {
             self.clock.step_limit()
         }
+    }
+
+    /// How long a draining node that has work accepts calls.
+    pub(super) fn admission_time(self) -> Duration {
+        let mut work_time = self.deadline() * 2 / 3;
+        if self.stop == Stop::Node {
+            work_time = work_time.min(self.drain_time());
+        }
+        work_time - secs(5).min(work_time / 2)
+    }
+
+    /// The drain time of a node without the runner.
+    pub(super) fn drain_time(self) -> Duration {
+        2 * self.clock.step_limit()
     }
 
     /// The time within which the stop must end.

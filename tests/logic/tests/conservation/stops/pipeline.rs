@@ -7,6 +7,7 @@ use starlings_fixtures::{DEADLINE, secs, supervise};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use super::bystander;
 use super::case::{Case, IDLE_TIME, LAST_STAGE, Load, Stop};
 use super::stage::{Item, KIND, Owner, OwnerMethods as _, Shared, Stage, StageMethods as _};
 use super::verdict::{Verdict, is_settled};
@@ -45,6 +46,10 @@ impl Pipeline<'_> {
         if case.has_idle_streams || case.load == Load::EndlessStreams {
             self.subscribe().await;
         }
+        let mut traffic = None;
+        if case.has_bystander {
+            traffic = Some(bystander::begin_traffic(nodes.other(), shared).await);
+        }
         let request = self.begin_request().await;
         self.send_items().await;
 
@@ -52,6 +57,9 @@ impl Pipeline<'_> {
         within("the stop ends", self.stop(&top)).await?;
         let ended = Instant::now();
         shared.ledger.lock().is_loaded = false;
+        if let Some(traffic) = traffic {
+            traffic.abort();
+        }
 
         let mut complaints = Vec::new();
         if let Some(request) = request {
@@ -74,6 +82,9 @@ impl Pipeline<'_> {
         let Self { case, shared, .. } = *self;
         let home = self.nodes.home();
         if case.address == Address::Pid && case.stop.is_of_node() {
+            if case.has_bystander {
+                self.start_tree(Vec::new()).await;
+            }
             for stage in self.start_order() {
                 home.spawn::<Stage>(stage).timeout(DEADLINE).await.unwrap();
             }
@@ -82,7 +93,7 @@ impl Pipeline<'_> {
 
         let mut children = self.children();
         if !case.has_owner() {
-            return tree(children).start(home).await.unwrap().any().clone();
+            return self.start_tree(children).await;
         }
 
         if case.address == Address::Child {
@@ -97,8 +108,15 @@ impl Pipeline<'_> {
                 .await;
             home.keyed::<Owner>("owners").get("owner").pid().await.unwrap().any().clone()
         } else {
-            tree(vec![spec::<Owner>(())]).start(home).await.unwrap().any().clone()
+            self.start_tree(vec![spec::<Owner>(())]).await
         }
+    }
+
+    async fn start_tree(&self, mut children: Vec<ChildSpec>) -> AnyPid {
+        if self.case.has_bystander {
+            children.insert(0, bystander::child(self.shared));
+        }
+        tree(children).start(self.nodes.home()).await.unwrap().any().clone()
     }
 
     fn start_order(&self) -> Vec<usize> {

@@ -14,6 +14,7 @@ use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, ms};
 use tokio::time::{Instant, sleep};
 
+use super::bystander;
 use super::case::{Case, LAST_STAGE, Load, Stop};
 use crate::addresses::Address;
 
@@ -50,6 +51,9 @@ pub(super) struct Ledger {
     pub(super) instances: Vec<Instance>,
     pub(super) owner_terminated_at: Vec<Instant>,
     pub(super) last_work_at: Option<Instant>,
+    /// When the first instance of a stage has last finished a step. Successors may continue after the stop.
+    pub(super) last_step_before_move_at: Option<Instant>,
+    pub(super) bystander: bystander::Record,
 }
 
 #[derive(Debug)]
@@ -105,7 +109,7 @@ impl Shared {
     pub(super) fn configure(&self, builder: NodeBuilder) -> NodeBuilder {
         let builder = builder.provide(self.clone()).spawnable::<Stage>();
         if self.case.stop == Stop::Node {
-            builder.drain_within(2 * self.case.clock.step_limit())
+            builder.drain_within(self.case.drain_time())
         } else {
             builder
         }
@@ -201,6 +205,9 @@ impl Stage {
 
         let Item::Work { mut steps_left } = item else { return };
         ledger.lock().last_work_at = Some(Instant::now());
+        if ledger.lock().instances[self.instance].is_first {
+            ledger.lock().last_step_before_move_at = Some(Instant::now());
+        }
         if case.load == Load::Backlogs && steps_left <= 1 {
             ledger.lock().unread_count += 10;
             cx.stream(stream::iter([Read::Backlog; 10]));

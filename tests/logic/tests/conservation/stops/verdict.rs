@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_fixtures::secs;
+use starlings_fixtures::{ms, secs};
 use tokio::time::Instant;
 
 use super::case::{Case, IDLE_TIME, Load, Stop};
@@ -35,7 +35,20 @@ impl Verdict<'_> {
         let mut checks =
             vec![self.check_work(), self.check_reports(), self.check_time(), self.check_owner()];
         checks.extend(self.ledger.instances.iter().map(|instance| self.check_instance(instance)));
-        checks.into_iter().filter_map(Result::err).collect()
+        let mut complaints: Vec<_> = checks.into_iter().filter_map(Result::err).collect();
+        if self.case.has_bystander {
+            complaints.extend(self.ledger.bystander.complaints(self.end_of_serving()));
+        }
+        complaints
+    }
+
+    /// Until when the draining node certainly had work, and had to accept calls meanwhile.
+    fn end_of_serving(&self) -> Instant {
+        let end_of_admission = self.began + self.case.admission_time();
+        if self.case.load == Load::HangingHandler {
+            return end_of_admission;
+        }
+        self.ledger.last_step_before_move_at.unwrap_or(self.began).min(end_of_admission)
     }
 
     fn check_work(&self) -> Step {
@@ -80,6 +93,14 @@ impl Verdict<'_> {
         if self.case.address == Address::PlacedChild && self.case.has_timers {
             // The other node cannot tell the casts of timers from work, so each of its rounds waits behind them.
             delay += secs(1);
+        }
+        if self.case.stop.is_of_node() && self.case.drains() && self.case.has_timers {
+            // A drain waits for quiet before and after it refuses calls, each time behind the casts of timers.
+            delay += secs(1);
+        }
+        if self.case.has_bystander {
+            // The node waits until the other has seen the bystander leave its group, and then for the last broadcasts.
+            delay += ms(500);
         }
         if self.case.load.is_finite() && idle > delay + OVERHEAD_MAX + tolerance {
             return Err(format!("the stop ended {idle:?} after its work"));

@@ -60,6 +60,11 @@ impl Common {
         }
 
         match info.downcast::<DrainMarker>() {
+            Ok(DrainMarker::ReviewReplies) => {
+                self.deferred().is_review_due = false;
+                self.review_replies(cell);
+                None
+            }
             Ok(mark) => {
                 self.on_marker(cell, mark);
                 None
@@ -76,6 +81,10 @@ impl Common {
             extras.is_exiting = true;
         }
 
+        if self.owes_calls() {
+            self.review_replies(cell);
+        }
+
         if self.has_ready_items() && !self.holds_streams() && Instant::now() < self.end_of_reading()
         {
             cell.mailbox().push_info(Info::new(CheckDrained));
@@ -89,6 +98,33 @@ impl Common {
             if let Some(handoff) = self.handoff() {
                 handoff.end_settling(&self.node);
             }
+        }
+    }
+
+    fn owes_calls(&self) -> bool {
+        self.owed().is_some_and(|owed| owed.calls.has_any())
+    }
+
+    /// Stops waiting for the replies whose callers have given up, unless a task or a continuation may still be doing their work.
+    /// Nothing reports when a caller gives up, so the review repeats while any reply is owed.
+    fn review_replies(&mut self, cell: &dyn ActorRecord) {
+        if !self.has_tasks() && !self.has_continuations() {
+            self.deferred().release_abandoned();
+        }
+
+        let owes_calls = self.owes_calls();
+        if let Some(activity) = cell.activity() {
+            activity.note_owed_replies(owes_calls);
+        }
+
+        if owes_calls
+            && !self.deferred().is_review_due
+            && let Some(cell) = self.node.cell(cell.core().pid().serial())
+        {
+            self.deferred().is_review_due = true;
+            let review = move || cell.push_info(Info::new(DrainMarker::ReviewReplies));
+            self.node
+                .set_timer(Instant::now() + RECHECK_INTERVAL, TimerAction::Run(Box::new(review)));
         }
     }
 
@@ -159,7 +195,7 @@ impl Common {
         let is_settling = self.extras.as_ref().is_some_and(|extras| extras.is_exiting);
         let owed = self.deferred();
         if owed.awaits_continuations {
-            owed.hold.on_passed_on();
+            owed.hold.on_passed_on(Duration::MAX);
         }
 
         // Steady traffic must not keep the mailbox of a settling actor open.
@@ -245,8 +281,12 @@ impl Common {
             self.deferred().watch = Weak::clone(&marker.watch);
         }
 
+        if marker.scope != Scope::Idle && self.owes_calls() {
+            self.review_replies(cell);
+        }
+
         let may_reply = marker.scope == Scope::Node || self.has_tasks_or_timers();
-        let awaits_replies = may_reply && self.owed().is_some_and(|owed| owed.calls.has_any());
+        let awaits_replies = may_reply && self.owes_calls();
 
         if self.is_occupied(cell, marker.scope) {
             marker.finding = Finding::Occupied;

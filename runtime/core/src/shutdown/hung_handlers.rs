@@ -1,0 +1,111 @@
+//! Kills the handlers that hang in a drain together, so that they cannot use up the time for `terminate` one after another.
+//!
+//! A handler *hangs* if it was running when the time for work ended, and is still running halfway from there to the deadline.
+
+use std::sync::Arc;
+
+use super::LOG_TARGET;
+use super::drain::is_keyed;
+use crate::actor::cell::AnyCell;
+use crate::actor::exit_notices::report_drained;
+use crate::actor::lifecycle::{Core, Stage};
+use crate::diagnostics::activity::Activity;
+use crate::drain::quiescence::{Members, type_names};
+use crate::node::Node;
+use crate::ordered::OrdMap;
+use crate::proto::stop::Schedule;
+use crate::proto::supervision::Shutdown;
+use crate::proto::timeouts::SHUTDOWN_DEFAULT;
+use crate::reason::ExitReason;
+
+impl Node {
+    /// Runs beside the shutdown of a node that drains. Without a deadline, it kills nothing.
+    pub(super) async fn kill_hung_handlers(&self) {
+        self.until_limit(Schedule::end_of_work).await;
+        let running: OrdMap<_, _> =
+            self.actors().iter().filter_map(|cell| Some((serial(cell), handler(cell)?))).collect();
+
+        self.until_limit(Schedule::end_of_handlers).await;
+        let mut actors = self.program_actors();
+        actors.retain(|cell| cell.activity().is_some_and(|activity| !activity.is_built_in()));
+        let mut hung = actors.clone();
+        hung.retain(|cell| {
+            let is_same = handler(cell).is_some_and(|id| running.get(&serial(cell)) == Some(&id));
+            is_same && cell.core().stage() < Stage::Decided && !has_longer_time(cell.core())
+        });
+
+        let waiting = self.count_waiting_by_tree(&actors);
+        hung.retain(|cell| self.holds_up_others(cell, &waiting));
+        if hung.is_empty() {
+            return;
+        }
+
+        let killed = type_names(hung.iter());
+        tracing::warn!(target: LOG_TARGET, node = %self.name(), count = hung.len(), killed, "killing the actors whose handlers hang, so that the others have time for `terminate`: give those handlers a timeout, or raise the actors' `shutdown` time");
+        for cell in &hung {
+            self.kill_for_good(cell);
+        }
+    }
+
+    /// Counts the actors that have not been told to stop yet, by the serials of their roots.
+    fn count_waiting_by_tree(&self, actors: &Members) -> OrdMap<u64, usize> {
+        let mut counts = OrdMap::new();
+        for cell in actors.iter().filter(|cell| !cell.core().is_exiting()) {
+            *counts.entry(self.serial_of_root(cell)).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Whether other actors of the same tree wait for their turn to stop. A keyed actor also holds up the transfer of its
+    /// shard, once no more than its `shutdown` time is left.
+    fn holds_up_others(&self, cell: &Arc<dyn AnyCell>, waiting: &OrdMap<u64, usize>) -> bool {
+        let in_tree = waiting.get(&self.serial_of_root(cell)).copied().unwrap_or_default();
+        let own = usize::from(!cell.core().is_exiting());
+        let is_late = self.time_to_kill().is_some_and(|left| left <= SHUTDOWN_DEFAULT);
+        in_tree > own || (is_keyed(cell) && is_late)
+    }
+
+    /// A keyed actor belongs to the tree of its host.
+    fn serial_of_root(&self, cell: &Arc<dyn AnyCell>) -> u64 {
+        let top = self.ancestors_of(cell.core()).last().unwrap_or_else(|| Arc::clone(cell));
+        let host = top.core().handoff().and_then(|handoff| self.cell_of(handoff.host_pid()?));
+        host.map_or_else(|| serial(&top), |host| self.serial_of_root(&host))
+    }
+
+    /// Kills an actor, and keeps its supervisor or its host from restarting it on this node.
+    fn kill_for_good(&self, cell: &Arc<dyn AnyCell>) {
+        let core = cell.core();
+        if let Some(parent) = core.parent() {
+            report_drained(parent, core.pid().clone());
+        }
+        if let Some(name) = core.handoff().and_then(|handoff| handoff.name()) {
+            self.0.progress.killed_names.lock().insert(name);
+        }
+
+        // A link would pass `Killed` on to a healthy actor, whereas it lets that actor outlast a `Shutdown`.
+        let links = core.read_bonds(|bonds| Vec::from_iter(bonds.links().cloned()));
+        let mut linked = links.iter().flatten().filter_map(|pid| self.cell_of(pid));
+        let has_linked_worker = linked.any(|other| !other.core().is_supervisor());
+        core.kill(if has_linked_worker { ExitReason::Shutdown } else { ExitReason::Killed });
+    }
+}
+
+fn serial(cell: &Arc<dyn AnyCell>) -> u64 {
+    cell.core().pid().serial()
+}
+
+fn handler(cell: &Arc<dyn AnyCell>) -> Option<u32> {
+    cell.activity().and_then(Activity::handler_id)
+}
+
+/// Whether the program has given the actor more time to stop than the default.
+fn has_longer_time(core: &Core) -> bool {
+    if let Some(time) = core.handoff().and_then(|handoff| handoff.hosted_shutdown_time()) {
+        return time > SHUTDOWN_DEFAULT;
+    }
+    match core.shutdown_time() {
+        Some(Shutdown::After(time)) => time > SHUTDOWN_DEFAULT,
+        Some(Shutdown::Infinity) => true,
+        Some(Shutdown::Brutal) | None => false,
+    }
+}

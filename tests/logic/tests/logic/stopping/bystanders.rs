@@ -1,0 +1,172 @@
+//! A drain that one actor prolongs does no harm to the others.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::supervision::Shutdown;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate, supervise};
+use tokio::time::sleep;
+
+use super::{Stage, Tally, draining, time_of};
+
+#[derive(Debug)]
+struct Refresh;
+
+struct Client(Vec<Reply<()>>);
+
+#[actor(name = "test.stopping.client")]
+impl Client {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.send_every(secs(60), || Refresh);
+        Self(Vec::new())
+    }
+
+    #[info]
+    fn refresh(&self, _: Refresh) {}
+
+    #[cast]
+    async fn hang(&self) {
+        pending::<()>().await;
+    }
+
+    #[call]
+    async fn fetch(&self, time: Duration) {
+        sleep(time).await;
+    }
+
+    #[call]
+    fn long_poll(&mut self, reply: Reply<()>) {
+        self.0.push(reply);
+    }
+}
+
+/// A healthy actor whose linked helper hangs.
+struct Parent(Arc<Tally>);
+
+#[actor]
+impl Parent {
+    async fn init(tally: Arc<Tally>, cx: &mut Cx<Self>) -> Self {
+        cx.spawn::<Client>(()).linked().await.unwrap().hang().unwrap();
+        Self(tally)
+    }
+
+    fn terminate(&mut self, _: &ExitReason) {
+        self.0.terminated.fetch_add(1, SeqCst);
+    }
+}
+
+fn client(name: &str) -> ChildSpec {
+    spec::<Client>(()).id(name).name(name)
+}
+
+#[test]
+fn hung_children_keys_and_helpers_leave_time_for_the_terminate_of_healthy_actors() {
+    for deadline in [secs(9), secs(27), secs(81)] {
+        simulate(async |world| {
+            let (node, tally) = (draining(&world).await, Arc::<Tally>::default());
+            let names: Vec<_> = (0..100).map(|number| format!("client-{number}")).collect();
+            let clients =
+                names.iter().fold(Supervisor::one_for_all(), |tree, name| tree.child(client(name)));
+            let tree = Supervisor::one_for_one()
+                .child(spec::<Stage>(Arc::clone(&tally)))
+                .child(spec::<Parent>(Arc::clone(&tally)))
+                .child(Keyed::<Client>::by(|_| ()).shards(4).into_child("keys"))
+                .child(clients.into_child("clients"))
+                .child(client("last"));
+            tree.start(&node).await.unwrap();
+
+            // The second cast would make a restarted key hang again.
+            for name in names.iter().map(String::as_str).chain(["last"]) {
+                node.get::<Client>(name).hang().unwrap();
+                for _ in 0..2 {
+                    node.keyed::<Client>("keys").get(name).hang().unwrap();
+                }
+            }
+            sleep(secs(1)).await;
+
+            node.shutdown_within(deadline).await;
+            assert_eq!(tally.terminated.load(SeqCst), 2, "{deadline:?}");
+            assert_eq!(node.late_phase(), None, "{deadline:?}");
+        });
+    }
+}
+
+#[test]
+fn nodes_that_all_stop_with_hung_handlers_run_terminate() {
+    for deadline in [secs(9), secs(27)] {
+        simulate(async |world| {
+            let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+            let tally = Arc::<Tally>::default();
+            for node in [&a, &b] {
+                let tree = Supervisor::one_for_one()
+                    .child(spec::<Stage>(Arc::clone(&tally)))
+                    .child(Keyed::<Client>::by(|_| ()).shards(4).into_child("keys"))
+                    .child(client("first"))
+                    .child(client("second"));
+                tree.start(node).await.unwrap();
+            }
+            sleep(secs(15)).await;
+            for name in ["first", "second"] {
+                for node in [&a, &b] {
+                    node.get::<Client>(name).hang().unwrap();
+                    node.keyed::<Client>("keys").get(name).hang().unwrap();
+                }
+            }
+
+            tokio::join!(a.shutdown_within(deadline), b.shutdown_within(deadline));
+            assert_eq!(tally.terminated.load(SeqCst), 2, "{deadline:?}");
+        });
+    }
+}
+
+#[test]
+fn a_slow_handler_is_spared_if_it_has_a_longer_shutdown_time_or_holds_up_no_other_actor() {
+    for is_alone in [false, true] {
+        simulate(async |world| {
+            let node = draining(&world).await;
+            let tree = if is_alone {
+                Supervisor::one_for_one().child(client("slow"))
+            } else {
+                let slow = client("slow").shutdown(Shutdown::After(secs(8)));
+                Supervisor::one_for_one().child(spec::<Stage>(Arc::default())).child(slow)
+            };
+            tree.start(&node).await.unwrap();
+
+            let call = node.get::<Client>("slow").fetch(ms(22_800)).timeout(secs(60)).send();
+            let (outcome, ()) = tokio::join!(call, node.shutdown_within(secs(27)));
+            outcome.unwrap();
+        });
+    }
+}
+
+#[test]
+fn a_stop_does_not_wait_for_a_reply_whose_caller_has_given_up() {
+    for (is_local, is_dropped) in [(false, false), (false, true), (true, false), (true, true)] {
+        simulate(async |world| {
+            let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
+            let plain = a.spawn::<Client>(()).await.unwrap();
+            for node in [&a, &b] {
+                supervise(node, spec::<Client>(()).cluster_name("single")).await;
+                sleep(secs(1)).await;
+            }
+
+            // The callers give up 2 s into the drain.
+            let caller = if is_local { &a } else { &b };
+            let timeout = if is_dropped { secs(3600) } else { secs(3) };
+            let by_pid = caller.pid::<Client>(plain.any()).long_poll().timeout(timeout);
+            let by_name = caller.names().get::<Client>("single").long_poll().timeout(timeout);
+            let polls = tokio::time::timeout(ms(3100), async { tokio::join!(by_pid, by_name) });
+            let stop = async {
+                sleep(secs(1)).await;
+                time_of(a.shutdown()).await
+            };
+
+            let (_, took) = tokio::join!(polls, stop);
+            assert!(secs(2) < took && took < secs(4), "{is_local}, {is_dropped}: {took:?}");
+        });
+    }
+}
