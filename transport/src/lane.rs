@@ -27,7 +27,7 @@ mod tests;
 
 /// The soft limit of a lane: the number of buffered bytes above which casts are refused.
 ///
-/// Requests, such as calls and spawns, are counted separately against the same number, so casts and requests cannot
+/// Requests, such as calls and spawns, and their replies are counted separately against the same number, so casts and requests cannot
 /// starve each other. A request that finds its limit reached waits for room.
 ///
 /// The batch that is being written does not count. If it did, senders would stall while a full batch is written, and
@@ -39,10 +39,6 @@ pub const LANE_BYTES_SOFT: usize = 512 << 10;
 /// The hard limit of a lane: the number of unwritten bytes above which the session ends with `Overflow`. Signals, such as
 /// exits, cannot be refused. A peer that lets 64 MiB of them pile up is not keeping up.
 pub const LANE_BYTES_HARD: usize = 64 << 20;
-
-/// The number of buffered bytes above which a lane refuses replies. The session then queues them on the bulk lane, which
-/// carries its long messages. Short and long replies are therefore subject to the same final limit.
-const REPLY_BYTES_SOFT: usize = LANE_BYTES_HARD / 8;
 
 /// The capacities in bytes that a lane's buffer grows through: for an idle lane, a lane with a few messages, a lane in
 /// use, and a lane at its soft limit. Growing by doubling would touch twice as much memory. The first touch of memory
@@ -167,8 +163,6 @@ impl Lane {
         }
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
-        } else if buffer.bytes.len() >= REPLY_BYTES_SOFT && envelope.is_reply() {
-            return Err(AppendError::Overloaded);
         } else {
             buffer.admit(urgency, envelope.len())?;
         }

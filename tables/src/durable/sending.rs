@@ -4,6 +4,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::service::without_node_refs;
 use starlings_runtime::service::{Gate as _, Problem, encode_with, refuse_commit};
 use starlings_runtime::{CallError, Cx, Node, Ref, RefError, Target};
 
@@ -73,7 +74,8 @@ pub(super) fn encode_message<A: Durable>(
     let method = method_name::<A>(message);
     let cannot_store = |why: String| format!("the arguments of `{method}` cannot be stored: {why}");
 
-    let arguments = encode_with(|out| A::encode_stored(message, out)).map_err(cannot_store)?;
+    let arguments = without_node_refs(|| encode_with(|out| A::encode_stored(message, out)))
+        .map_err(cannot_store)?;
     node.decode_with(|| A::decode_stored(method, &arguments)).map_err(cannot_store)?;
     Ok(Message { method: method.to_owned(), arguments: arguments.into() })
 }

@@ -20,7 +20,7 @@ use crate::proto::bulk::{MESSAGE_BYTES_MAX, Outgoing, Piece, UNCONFIRMED_SOFT};
 use crate::until::until;
 use crate::wire::After;
 
-/// The number of unsent bytes above which the bulk lane refuses long messages and replies.
+/// The number of unsent bytes above which the bulk lane refuses long messages.
 ///
 /// All other messages, which take this lane only to stay in order, may exceed the limit by `LANE_BYTES_HARD`. Beyond
 /// that sum, the session ends with `Overflow`.
@@ -102,7 +102,7 @@ impl Bulk {
         }
 
         let queued = outgoing.bytes() + bytes;
-        if (bytes > ENVELOPE_BYTES_MAX || message.is_reply()) && queued > BULK_BYTES_HARD {
+        if bytes > ENVELOPE_BYTES_MAX && queued > BULK_BYTES_HARD {
             return Err(AppendError::Overloaded);
         }
         let too_many_unconfirmed = outgoing.unconfirmed() >= UNCONFIRMED_HARD;

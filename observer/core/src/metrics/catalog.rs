@@ -144,6 +144,7 @@ pub(super) const KINDS: &[(&str, &[&str])] = &[
             "GivenUp",
             "ContinuationDropped",
             "StreamCutOff",
+            "ReplyTooLate",
         ],
     ),
     (

@@ -103,7 +103,13 @@ impl Members {
         let mut rest = self.clone();
         for part in self.parts() {
             for other in others.parts().filter(|it| it.home.instance() == part.home.instance()) {
-                for serial in other.serials.iter() {
+                // The cost must not depend on the larger of the two.
+                let (few, many) = if part.serials.len() < other.serials.len() {
+                    (&part.serials, &other.serials)
+                } else {
+                    (&other.serials, &part.serials)
+                };
+                for serial in few.iter().filter(|serial| many.contains(*serial)) {
                     rest.remove(&part.home, serial);
                 }
             }

@@ -37,8 +37,6 @@ pub struct Envelope {
     is_cast: bool,
     /// See [`Envelope::is_request`].
     is_request: bool,
-    /// See [`Envelope::is_reply`].
-    pub(crate) is_reply: bool,
     /// Whether it has a value that only some peers can read: see `wire::by_name`.
     pub(crate) has_marked_value: bool,
 }
@@ -101,14 +99,6 @@ impl Envelope {
     #[inline]
     pub(crate) const fn set_request(&mut self, is_request: bool) {
         self.is_request = is_request;
-    }
-
-    /// Whether this is a reply, which may be refused: its caller then gets an error instead.
-    #[doc(hidden)]
-    #[must_use]
-    #[inline]
-    pub const fn is_reply(&self) -> bool {
-        self.is_reply
     }
 
     /// Returns the buffer at the end of the envelope, to which you can append bytes.
@@ -197,7 +187,6 @@ impl Envelope {
         self.copied.clear();
         self.is_cast = false;
         self.is_request = false;
-        self.is_reply = false;
         self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();

@@ -51,6 +51,13 @@ struct Details {
     owes_replies: bool,
     /// Describes the deadlock in which the actor's `init` was found.
     start_cycle: Option<Box<str>>,
+    /// Each reply that the actor owes holds a clone.
+    owed_replies: Option<Arc<()>>,
+}
+
+/// Counts as a reply that an actor owes, until it is dropped.
+pub(crate) struct ReplyLoad {
+    _counted: Arc<()>,
 }
 
 /// Methods that the actor's task calls.
@@ -180,6 +187,13 @@ impl Activity {
         must_be_listed
     }
 
+    /// Records that a handler has taken a `Reply`.
+    pub(crate) fn add_owed_reply(&self) -> ReplyLoad {
+        let mut details = self.details.lock();
+        let owed = details.get_or_insert_default().owed_replies.get_or_insert_default();
+        ReplyLoad { _counted: Arc::clone(owed) }
+    }
+
     /// Records that the actor has failed. Returns the method in which it failed, if it was in one.
     pub(crate) fn note_failure(&self) -> Option<&'static str> {
         self.finish();
@@ -253,6 +267,17 @@ impl Activity {
             return None;
         }
         Some(self.drawn.load(Relaxed))
+    }
+
+    /// Counts the running handler, and the replies that the actor owes.
+    pub(crate) fn count_unfinished(&self) -> u64 {
+        let details = self.details.lock();
+        let owed = details.as_ref().and_then(|details| details.owed_replies.as_ref());
+        let owed_len = owed.map_or(0, |owed| Arc::strong_count(owed) - 1);
+
+        // An actor whose `init` ran in its spawner still shows as starting until its own task is first polled.
+        let is_running = self.handler_id().is_some() && !self.is_starting();
+        owed_len as u64 + u64::from(is_running)
     }
 
     /// How long the running handler has taken so far, if it is sampled.

@@ -1,19 +1,19 @@
-//! Keeps `Ref`s to pids and to process groups from nodes of release 0.1.4.
+//! Keeps the `Ref`s of local names and of children from nodes of release 0.1.5.
 //!
-//! They are encoded as names in reserved scopes, because a further variant of `Namespace` would change the key of every
-//! method that takes a `Ref`. A node of 0.1.4 would decode such a name, and wait in vain for its owner.
+//! They are encoded as names in a reserved scope, because a further variant of `Namespace` would change the key of every
+//! method that takes a `Ref`. A node of 0.1.5 would decode such a name, and wait in vain for its owner.
 
 use std::cell::Cell;
 
 use crate::codec::Refused;
 use crate::codec::envelope::Envelope;
 use crate::error::CastError;
+use crate::locator::Namespace;
 use crate::node::Node;
 use crate::remote::peer::{Peer, PutPayload};
 use crate::remote::wire::Header;
 
-/// The beginning of all reserved scopes.
-const RESERVED: &[u8] = b"starlings.ref.";
+const RESERVED: &[u8] = Namespace::NODES.as_bytes();
 
 thread_local! {
     /// How many such `Ref`s this thread has encoded. serde cannot pass a context.
@@ -24,7 +24,7 @@ pub(crate) fn note_encoded() {
     ENCODED_COUNT.set(ENCODED_COUNT.get() + 1);
 }
 
-/// Notices the `Ref`s in reserved scopes that this thread encodes from now on.
+/// Notices the `Ref`s of local names and children that this thread encodes from now on.
 pub(crate) struct Detector {
     count_before: u64,
 }
@@ -36,7 +36,7 @@ impl Detector {
 
     /// Fails if the peer could not use what was encoded.
     pub(crate) fn check(&self, reader: &Peer) -> Result<(), Refused> {
-        if self.has_found() && reader.has_session() && !reader.knows_extended_headers() {
+        if self.has_found() && reader.has_session() && !reader.runs_0_1_6_or_later() {
             return Err(refusal(reader));
         }
         Ok(())
@@ -56,7 +56,21 @@ impl Detector {
     }
 }
 
-/// Encodes a payload for a node of 0.1.4.
+/// Runs an encoder, and fails if it has encoded the `Ref` of a local name or a child.
+///
+/// # Errors
+/// That, or the encoder's own error.
+pub fn without_node_refs<T>(encode: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let detector = Detector::begin();
+    let encoded = encode()?;
+    if detector.has_found() {
+        let why = "the `Ref` of a local name or a child depends on one node: give the actor a cluster name or a key";
+        return Err(why.to_owned());
+    }
+    Ok(encoded)
+}
+
+/// Encodes a payload for a node of 0.1.5.
 #[cold]
 pub(super) fn encode_without(
     reader: &Peer,
@@ -78,8 +92,8 @@ pub(super) fn encode_without(
 
 pub(super) fn refusal(reader: &Peer) -> Refused {
     Refused::new(format_args!(
-        "{} runs Starlings 0.1.4, which cannot use a `Ref` to a pid or to a process group: upgrade that node, or send the \
-         pid or the name of the group",
+        "{} runs Starlings 0.1.5, which cannot use the `Ref` of a local name or a child: upgrade that node, or send a \
+         pid",
         reader.instance().node
     ))
 }

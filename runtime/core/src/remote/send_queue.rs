@@ -1,4 +1,4 @@
-//! The envelopes that wait for one peer: all of them while no session accepts any, and otherwise the requests that found
+//! The envelopes that wait for one peer: all of them while no session accepts any, and otherwise the requests and replies that found
 //! their lane busy, with whatever their senders have sent since. This module decides the order; `route` sends.
 //!
 //! One sender's envelopes leave in order. Senders that wait for the same lane share it by bytes (fair queueing),
@@ -7,6 +7,7 @@
 //! A request waits on its own node, because there it can be withdrawn at its deadline, and so is safe to retry; in a larger
 //! socket buffer it could not. Requests and casts have separate shares of a lane, because whichever kind waits would
 //! otherwise keep the lane full. Under overload, old requests are refused, or each would be sent too late for its answer.
+//! A reply waits in the same way, and an old one is dropped, or the connection would carry only replies that nobody awaits.
 
 use std::time::Duration;
 
@@ -24,6 +25,10 @@ mod tests;
 /// The bytes of requests that wait for one peer. A further request fails at once with `Overloaded`. A sender's own
 /// requests count twice against it, so that one sender leaves half of the room to the others.
 const REQUEST_BYTES_MAX: usize = 64 << 20;
+
+/// The bytes of replies that wait for one peer, which is enough for two of the largest. The caller of a further one gets an
+/// error instead.
+const REPLY_BYTES_MAX: usize = 256 << 20;
 
 /// What a waiting request is taken to need in addition to its envelope.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
@@ -56,8 +61,11 @@ pub(super) struct SendQueue {
     cast_bytes: usize,
     forced_bytes: usize,
     request_bytes: usize,
-    /// The longest timeout that a queued request has missed since the queue was last empty.
+    reply_bytes: usize,
+    /// The longest timeout that a queued request or reply has missed since the queue was last empty.
     missed: Duration,
+    /// The time limit of the latest reply that was sent, if it had waited for more than half of that.
+    tight_reply: Duration,
     /// How long the latest request that was sent had waited.
     pub(super) latest_wait: Duration,
 }
@@ -102,6 +110,15 @@ impl Position {
 }
 
 impl Entry {
+    /// How long a request or a reply had left when it was queued.
+    fn time_limit(&self) -> Option<Duration> {
+        match self.options.class {
+            Class::Request { timeout, .. } => Some(timeout.duration()),
+            Class::Reply { deadline, .. } => Some(deadline.saturating_duration_since(self.since)),
+            Class::Cast | Class::Forced | Class::Batch { .. } => None,
+        }
+    }
+
     /// The bytes that count against the limit of the entry's class.
     fn weight(&self) -> usize {
         let overhead = if self.options.class.waits() { REQUEST_OVERHEAD_BYTES } else { 0 };
@@ -120,6 +137,7 @@ impl SendQueue {
             Class::Forced => {
                 self.is_empty() || self.forced_bytes + entry.weight() <= FORCED_BYTES_MAX
             }
+            Class::Reply { .. } => self.reply_bytes + entry.weight() <= REPLY_BYTES_MAX,
             Class::Request { .. } | Class::Batch { .. } => {
                 let own_bytes = match self.senders.get(&entry.options.sender.0) {
                     Some(sender) => sender.request_bytes,
@@ -142,6 +160,7 @@ impl SendQueue {
                 self.cast_bytes += entry.weight();
             }
             Class::Forced => self.forced_bytes += entry.weight(),
+            Class::Reply { .. } => self.reply_bytes += entry.weight(),
             Class::Request { .. } | Class::Batch { .. } => {
                 sender.request_bytes += entry.weight();
                 self.request_bytes += entry.weight();
@@ -165,6 +184,7 @@ impl SendQueue {
                 self.cast_bytes -= entry.weight();
             }
             Class::Forced => self.forced_bytes -= entry.weight(),
+            Class::Reply { .. } => self.reply_bytes -= entry.weight(),
             Class::Request { .. } | Class::Batch { .. } => {
                 sender.request_bytes -= entry.weight();
                 self.request_bytes -= entry.weight();
@@ -226,14 +246,31 @@ impl SendQueue {
         }
     }
 
-    /// Whether a request has too little time left to be worth sending.
+    /// Records how long a reply has waited that is sent or dropped now. One that has expired is the sign of overload.
+    pub(super) fn note_reply_leaves(&mut self, position: Position, now: Instant) {
+        let Some(entry) = self.entry(position) else { return };
+        let Some(limit) = entry.time_limit() else { return };
+        let waited = now - entry.since;
+
+        if waited >= limit {
+            self.missed = self.missed.max(limit);
+        }
+        self.tight_reply = if waited > limit / 2 { limit } else { Duration::ZERO };
+    }
+
+    /// Records that the peer has declined a reply. If replies leave late, they are expiring on their way.
+    pub(super) fn note_reply_declined(&mut self) {
+        self.missed = self.missed.max(self.tight_reply);
+    }
+
+    /// Whether a request or a reply has too little time left to be worth sending.
     ///
     /// Under lasting overload, each request would otherwise leave just before its deadline, and none would be answered in
     /// time. A missed short timeout says nothing about a request that has more time left than that.
     pub(super) fn is_too_late(&self, entry: &Entry, now: Instant) -> bool {
-        let Class::Request { timeout, .. } = entry.options.class else { return false };
+        let Some(limit) = entry.time_limit() else { return false };
         let waited = now - entry.since;
-        let time_left = timeout.duration().saturating_sub(waited);
+        let time_left = limit.saturating_sub(waited);
         time_left <= self.missed.min(waited * TIME_LEFT_FACTOR)
     }
 }

@@ -228,14 +228,14 @@ async fn queued_calls_reach_the_next_instance_and_too_many_crashes_fail_the_owne
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ref_to_a_local_name_waits_for_its_actor_and_stays_on_its_node() {
+async fn a_ref_to_a_local_name_waits_for_its_actor_and_is_encoded_with_its_node() {
     let node = node("a@h");
     let counter = node.get::<Counter>("counter");
     counter.add(2).unwrap();
     assert!(matches!(counter.get().await, Err(RefError::Unavailable(_))));
     node.spawn::<Counter>(1).name("counter").await.unwrap();
     assert_eq!(counter.get().await, Ok(3));
-    assert!(serde_json::to_string(&counter).unwrap_err().to_string().contains("its own node"));
+    assert!(serde_json::to_string(&counter).unwrap().contains("a@h/counter"));
     assert!(matches!(node.get::<Writer>("counter").instance().await, Err(RefError::Mismatch(_))));
     assert!(matches!(node.get::<Counter>("").get().await, Err(RefError::BadAddress(_))));
 }

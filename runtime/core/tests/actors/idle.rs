@@ -287,9 +287,9 @@ async fn what_is_kept_is_bounded_but_one_message_and_signals_are_taken() {
     assert_eq!(monitor.await.reason, ExitReason::error("as told"));
 }
 
-/// Goal: if a reply is dropped while its session could still continue, the session is closed so that the caller notices.
+/// Goal: replies do not count against the smaller limit for signals, whose overflow closes the session.
 #[tokio::test(start_paused = true)]
-async fn session_ends_when_more_replies_wait_than_are_kept() {
+async fn large_replies_wait_without_ending_the_session() {
     const BYTES: usize = 20 << 20;
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.b);
@@ -297,11 +297,11 @@ async fn session_ends_when_more_replies_wait_than_are_kept() {
     let all = pair.b.pid::<Log>(pair.log.any()).all();
     assert_eq!(all.await, Ok(vec![]), "the actor has sent its first reply");
     assert_eq!(pair.bridge().closed_by(&pair.b), None);
-    let lost = pair.log.blank(BYTES).send();
-    eventually("the end", async || pair.bridge().closed_by(&pair.b).is_some()).await;
-    assert_eq!(pair.bridge().closed_by(&pair.b), Some(DownReason::Overflow));
+    let second = pair.log.blank(BYTES).send();
+    assert_eq!(pair.b.pid::<Log>(pair.log.any()).all().await, Ok(vec![]));
+    assert_eq!(pair.bridge().closed_by(&pair.b), None);
     pair.bridge().cut();
-    for call in [kept, lost] {
+    for call in [kept, second] {
         assert_eq!(call.await, Err(CallError::NoConnection(pair.b.name().clone())));
     }
 }

@@ -1,4 +1,4 @@
-//! `Ref`s to one instance, between two nodes.
+//! `Ref`s to one instance and to a local name, between two nodes.
 
 use std::sync::Arc;
 
@@ -27,22 +27,29 @@ impl Holder {
         Ref::to(cx.pid())
     }
 
+    #[call]
+    fn named(&self, cx: &mut Cx<Self>) -> Ref<Self> {
+        cx.node().get("holder")
+    }
+
     #[call(stream)]
     async fn all(&self, out: &Items<Ref<Self>>, cx: &mut Cx<Self>) -> Result<(), SendItemError> {
-        out.send(Ref::to(cx.pid())).await
+        out.send(cx.node().get("holder")).await
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ref_to_a_pid_is_not_sent_to_the_previous_release() {
+async fn a_ref_to_a_local_name_is_not_sent_to_the_previous_release() {
     let (a, b) = (node("a@h"), node_with::<Holder>("b@h"));
-    let _bridge = Bridge::without(".starts", &a, &b);
-    let holder: Ref<Holder> = Ref::to(a.on(b.name()).spawn::<Holder>(None).await.unwrap());
-    holder.keep(None).unwrap();
+    let _bridge = Bridge::without(".release-0.1.6", &a, &b);
+    b.spawn::<Holder>(None).name("holder").await.unwrap();
+    let holder = a.on(b.name()).get::<Holder>("holder");
+    let by_pid = holder.own().await.unwrap();
+    holder.accept(by_pid.clone()).await.unwrap();
 
     let errors = [
-        holder.keep(Some(holder.clone())).unwrap_err().to_string(),
-        holder.own().await.unwrap_err().to_string(),
+        by_pid.keep(Some(holder.clone())).unwrap_err().to_string(),
+        holder.named().await.unwrap_err().to_string(),
         holder.all().await.unwrap().next().await.unwrap().unwrap_err().to_string(),
         a.on(b.name()).spawn::<Holder>(Some(holder.clone())).await.unwrap_err().to_string(),
     ];
@@ -69,10 +76,10 @@ async fn a_ref_that_waits_for_a_session_is_not_sent_to_the_previous_release() {
     a.set_carrier(Arc::new(Hanging));
     let pid = b.spawn::<Holder>(None).await.unwrap();
     let holder: Ref<Holder> = Ref::to(a.pid::<Holder>(pid.any()));
-    holder.keep(Some(holder.clone())).unwrap();
-    let call = holder.accept(holder.clone()).send();
+    holder.keep(Some(a.get("holder"))).unwrap();
+    let call = holder.accept(a.get("holder")).send();
 
-    let _bridge = Bridge::without(".starts", &a, &b);
+    let _bridge = Bridge::without(".release-0.1.6", &a, &b);
     assert!(call.await.unwrap_err().to_string().contains("upgrade that node"));
     assert!(a.problems().iter().any(|problem| problem.about == "b@h"));
 }

@@ -18,7 +18,7 @@ pub(crate) enum Address {
     Pid,
     LocalName,
     Child,
-    /// A child whose supervisor and senders are on another node.
+    /// A child whose supervisor is on another node.
     PlacedChild,
     OwnedChild,
     ClusterName,
@@ -75,9 +75,13 @@ impl Address {
 
     pub(crate) fn node_names(self) -> &'static [&'static str] {
         match self {
-            Self::LocalName | Self::Child | Self::OwnedChild => &["home"],
-            Self::Pid | Self::RefToPid | Self::Group | Self::PlacedChild => &["home", "other"],
-            Self::ClusterName | Self::Key => &["home", "other", "third"],
+            Self::Pid
+            | Self::RefToPid
+            | Self::Group
+            | Self::LocalName
+            | Self::Child
+            | Self::OwnedChild => &["home", "other"],
+            Self::ClusterName | Self::Key | Self::PlacedChild => &["home", "other", "third"],
         }
     }
 
@@ -104,10 +108,7 @@ impl Route {
 
     /// The route of a node that has received the interface in a message, and does not know the actor's type.
     pub(crate) fn received(&self) -> Self {
-        let converted = self.converted().0;
-        // A local name cannot be sent, so it is looked up.
-        let by_name = self.from.get(NAME);
-        let interface = if converted == by_name { by_name } else { converted.bind(&self.from) };
+        let interface = self.converted().0.bind(&self.from);
         Self { from: self.from.clone(), to: Target::Interface(Interface(interface)) }
     }
 }
@@ -117,6 +118,9 @@ impl Deployment {
         let home = nodes.home();
         let child = with_options(case, spec::<Worker>(()));
         let route = |from: &Node, to| Route { from: from.clone(), to: Target::Ref(to) };
+        let everywhere = |to: Ref<Worker>| -> Vec<Route> {
+            nodes.0.iter().map(|from| route(from, to.bind(from))).collect()
+        };
         match case.address {
             Address::Pid => {
                 let pid = home.spawn::<Worker>(()).timeout(DEADLINE).await.unwrap();
@@ -141,23 +145,27 @@ impl Deployment {
                 Self::supervised(case, home, movable(case), routes.collect()).await
             }
             Address::LocalName => {
-                let routes = vec![route(home, home.get(NAME))];
+                let routes = nodes
+                    .0
+                    .iter()
+                    .map(|from| route(from, from.on(home.name()).get(NAME)))
+                    .collect();
                 Self::supervised(case, home, child.name(NAME), routes).await
             }
             Address::Child => {
                 let (child, worker) = child.with_ref(home);
-                Self::supervised(case, home, child, vec![route(home, worker)]).await
+                Self::supervised(case, home, child, everywhere(worker)).await
             }
             Address::PlacedChild => {
                 let other = nodes.other();
                 let child = spec_on::<Worker>(Placement::FirstOf(vec![home.name().clone()]), ());
                 let (child, worker) = with_options(case, child).with_ref(other);
-                Self::supervised(case, other, child, vec![route(other, worker)]).await
+                Self::supervised(case, other, child, everywhere(worker)).await
             }
             Address::OwnedChild => {
                 let owner = home.spawn::<Owner>(case).timeout(DEADLINE).await.unwrap();
                 let worker = owner.worker().timeout(DEADLINE).await.unwrap();
-                Self { routes: vec![route(home, worker)], supervisor: None }
+                Self { routes: everywhere(worker), supervisor: None }
             }
             Address::ClusterName => {
                 let routes = nodes.0.iter().map(|from| route(from, from.names().get(NAME)));

@@ -15,6 +15,7 @@ mod case;
 mod events;
 mod interface;
 mod ledger;
+mod parity;
 mod pressure;
 mod random;
 mod senders;

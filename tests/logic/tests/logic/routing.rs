@@ -14,6 +14,8 @@ mod first_calls;
 mod kept;
 mod moves;
 mod mutual;
+mod on_node;
+mod overload;
 mod passivation;
 mod persisted;
 mod pools;

@@ -1,12 +1,13 @@
 //! The closures of `Cx::then` whose futures have finished.
 //!
-//! The mailbox holds only a marker for each, because a stopping actor closes its mailbox before it runs the last closures.
+//! They do not queue in the mailbox: the actor takes them between two messages, and after it has closed its mailbox.
+//! The mailbox holds at most one marker for all of them, which wakes the actor.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 
 use parking_lot::Mutex;
@@ -14,6 +15,9 @@ use tokio::sync::Notify;
 
 use super::TaskRef;
 use crate::actor::context::Continuation;
+use crate::actor::events::Info;
+use crate::drain::work_tracking::Incoming;
+use crate::mailbox::AnyMailbox;
 use crate::panics::discard;
 
 thread_local! {
@@ -26,6 +30,10 @@ thread_local! {
 pub(crate) struct Continuations {
     /// In the order in which the futures have finished.
     ready: Mutex<VecDeque<Ready>>,
+    /// The length of `ready`, which the actor reads before each message.
+    ready_len: AtomicUsize,
+    /// Whether a [`ReadyMarker`] is on its way to the actor.
+    has_marker: AtomicBool,
     /// Wakes a stopping actor when a future has finished, or has been given up.
     pub(crate) progressed: Notify,
     is_expired: AtomicBool,
@@ -39,23 +47,41 @@ pub(crate) struct Ready {
     pub(crate) continuation: Continuation,
 }
 
-/// The result of a continuation's task.
+/// The event that wakes an actor for its closures.
 #[derive(Debug)]
 pub(crate) struct ReadyMarker;
 
 impl Continuations {
-    pub(crate) fn push(&self, ready: Ready) {
-        self.ready.lock().push_back(ready);
+    /// Queues a closure, and wakes the actor.
+    pub(crate) fn push(&self, closure: Ready, mailbox: &AnyMailbox) {
+        let mut ready = self.ready.lock();
+        ready.push_back(closure);
+        self.ready_len.store(ready.len(), Ordering::SeqCst);
+        drop(ready);
+
+        if self.has_marker.swap(true, Ordering::SeqCst) {
+            // A drain must still learn that the actor has new work.
+            mailbox.report(Incoming::Local);
+        } else {
+            mailbox.push_info(Info::new(ReadyMarker));
+        }
     }
 
-    pub(super) fn take(&self, task: TaskRef) -> Option<Continuation> {
-        let mut all = self.ready.lock();
-        let index = all.iter().position(|ready| ready.task == task)?;
-        Some(all.remove(index)?.continuation)
+    /// Called before the actor counts the ready closures, so that a closure which that count misses sends a new marker.
+    pub(crate) fn note_marker_taken(&self) {
+        self.has_marker.store(false, Ordering::SeqCst);
+    }
+
+    #[inline]
+    pub(super) fn ready_len(&self) -> usize {
+        self.ready_len.load(Ordering::SeqCst)
     }
 
     pub(super) fn take_oldest(&self) -> Option<Ready> {
-        self.ready.lock().pop_front()
+        let mut ready = self.ready.lock();
+        let oldest = ready.pop_front();
+        self.ready_len.store(ready.len(), Ordering::SeqCst);
+        oldest
     }
 
     /// Gives each running future its last poll. No further future begins.

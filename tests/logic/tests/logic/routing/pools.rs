@@ -51,6 +51,11 @@ impl Worker {
     }
 
     #[call]
+    fn release(&mut self) {
+        self.parked.clear();
+    }
+
+    #[call]
     fn given_up(&self) -> Vec<bool> {
         self.parked.iter().map(Reply::is_given_up).collect()
     }
@@ -182,8 +187,51 @@ async fn least_busy_counts_open_calls_and_streams() {
     assert_eq!(count_picked().await, 1);
     drop(stream);
     assert_eq!(count_picked().await, 2);
+
+    // The member still owes the reply.
     call.await.unwrap_err();
+    assert_eq!(count_picked().await, 2);
+    for (_, released) in node.groups().call_all::<Worker, _>(GROUP, |member| member.release()).await
+    {
+        released.unwrap();
+    }
     assert_eq!(count_picked().await, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn least_busy_avoids_members_that_other_senders_keep_busy() {
+    for members_len in [8, 200] {
+        let (node, log) = (alone().await, Log::default());
+        let mut stuck = Vec::new();
+        for number in 0..members_len {
+            let member = join(&node, &node, &log).await;
+            if number < members_len / 2 {
+                member.stall(60).unwrap();
+                stuck.push(member.any().clone());
+            }
+        }
+
+        let pool = pool(&node, Pick::LeastBusy);
+        for _ in 0..400 {
+            assert!(!stuck.contains(&pool.record(0).await.unwrap()));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_pool_finds_its_only_member_with_room() {
+    let (node, log) = (alone().await, Log::default());
+    for _ in 0..200 {
+        let member = join(&node, &node, &log).await;
+        member.stall(60).unwrap();
+        sleep(ms(1)).await;
+        while member.stall(0).is_ok() {}
+    }
+    let free = join(&node, &node, &log).await;
+
+    for pick in [Pick::Random, Pick::RoundRobin, Pick::Nearest, Pick::LeastBusy] {
+        assert_eq!(pool(&node, pick).record(0).await.as_ref(), Ok(free.any()));
+    }
 }
 
 #[tokio::test(start_paused = true)]

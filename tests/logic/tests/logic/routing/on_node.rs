@@ -1,0 +1,128 @@
+//! The `Ref`s of local names and of children, used from other nodes.
+
+use starlings::prelude::*;
+use starlings_fixtures::world::{cluster, mesh, simulate};
+use starlings_fixtures::{DEADLINE, secs, supervise};
+use tokio::time::{Instant, sleep};
+
+#[actor(name = "on_node.identified")]
+trait Identified {
+    #[call]
+    fn identity(&self) -> AnyPid;
+}
+
+struct Leaf(AnyPid);
+
+#[actor(name = "on_node.leaf", implements(Identified))]
+impl Leaf {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        Self(cx.pid().into())
+    }
+
+    #[cast]
+    fn poke(&self) {}
+
+    #[call]
+    fn echo(&self, address: Ref<Self>) -> Ref<Self> {
+        address
+    }
+}
+
+#[actor]
+impl Identified for Leaf {
+    fn identity(&self) -> AnyPid {
+        self.0.clone()
+    }
+}
+
+async fn instance_of(address: &Ref<Leaf>) -> Result<AnyPid, RefError> {
+    Ref::<dyn Identified>::to(address).identity().await
+}
+
+/// Starts a child, and returns its `Ref` as `user` receives it in a reply.
+async fn hand_out_child(home: &Node, user: &Node) -> (Pid<Supervisor>, Ref<Leaf>) {
+    let (child, original) = spec::<Leaf>(()).id("leaf").name("leaf").with_ref::<Leaf>(home);
+    let supervisor = Supervisor::one_for_one().child(child).start(home).await.unwrap();
+
+    let received = user.on(home.name()).get::<Leaf>("leaf").echo(original.clone()).await.unwrap();
+    assert_eq!(received, original);
+    (supervisor, received)
+}
+
+#[test]
+fn a_child_is_followed_from_another_node_until_it_is_removed() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (supervisor, child) = hand_out_child(&a, &b).await;
+        let first = child.pid().await.unwrap();
+        b.kill(&first);
+        b.monitor(&first).await;
+        sleep(secs(1)).await;
+        let second = child.pid().await.unwrap();
+        assert_ne!(second, first);
+        assert_eq!(instance_of(&child).await.as_ref(), Ok(second.any()));
+
+        supervisor.terminate_child("leaf".into()).await.unwrap().unwrap();
+        supervisor.delete_child("leaf".into()).await.unwrap().unwrap();
+        let began = Instant::now();
+        for address in [child.clone(), child.bind(&a)] {
+            assert_eq!(instance_of(&address).await.unwrap_err().kind(), "NoProc");
+            assert_eq!(address.poke(), Err(CastError::NoProc));
+        }
+        assert!(began.elapsed() < secs(1));
+    });
+}
+
+#[test]
+fn only_a_name_follows_the_restart_of_its_node() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
+        let (_, child) = hand_out_child(&a, &b).await;
+        let named = b.on(a.name()).get::<Leaf>("leaf");
+        assert_eq!(named, a.get("leaf"));
+        instance_of(&child).await.unwrap();
+
+        world.kill(&a);
+        let a = world.restart(&a).await.unwrap();
+        supervise(&a, spec::<Leaf>(()).id("leaf").name("leaf").with_ref::<Leaf>(&a).0).await;
+        sleep(DEADLINE).await;
+        assert_eq!(instance_of(&named).await.ok(), a.whereis("leaf"));
+        assert_eq!(instance_of(&child).await.unwrap_err().kind(), "NoProc");
+    });
+}
+
+#[test]
+fn a_name_is_followed_from_one_running_actor_to_another() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let named = b.on(a.name()).get::<Leaf>("leaf");
+        assert_eq!(instance_of(&named).await.unwrap_err().kind(), "Unavailable");
+        let unnamed = b.on(a.name()).get::<Leaf>("");
+        assert_eq!(instance_of(&unnamed).await.unwrap_err().kind(), "BadAddress");
+
+        for _ in 0..2 {
+            let leaf = a.spawn::<Leaf>(()).name("leaf").await.unwrap();
+            assert_eq!(instance_of(&named).await.as_ref(), Ok(leaf.any()));
+            assert!(a.unregister("leaf"));
+            sleep(secs(1)).await;
+        }
+    });
+}
+
+#[test]
+fn all_members_of_a_group_are_called_through_an_interface() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        for node in [&a, &b] {
+            node.spawn::<Leaf>(()).group("leaves").await.unwrap();
+        }
+        sleep(secs(1)).await;
+
+        let groups = a.groups();
+        let answers =
+            groups.call_all_refs::<dyn Identified, _>("leaves", |member| member.identity()).await;
+        let pids: Vec<_> = answers.into_iter().map(|(_, answer)| answer.unwrap()).collect();
+        assert_eq!(pids.len(), 2);
+        assert_eq!(pids, *groups.members("leaves"));
+    });
+}

@@ -1,0 +1,120 @@
+//! Closures of `cx.then` at a busy actor, and replies on a busy connection.
+
+use starlings::prelude::*;
+use starlings_fixtures::world::{cluster, simulate};
+use starlings_fixtures::{DEADLINE, alone, ms, secs};
+use tokio::time::{Instant, sleep};
+
+struct Busy;
+
+#[actor(name = "overload.busy")]
+impl Busy {
+    fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    async fn work(&self) {
+        sleep(ms(2)).await;
+    }
+
+    #[call]
+    fn refresh(&self, reply: Reply<()>, cx: &mut Cx<Self>) {
+        cx.then(sleep(ms(100)), |_, (), _| {
+            reply.send(());
+            Ok(())
+        });
+    }
+
+    #[cast]
+    fn begin_chain(&self, cx: &mut Cx<Self>) {
+        continue_for_ever(cx);
+    }
+
+    #[call]
+    fn download(&self, bytes: usize) -> String {
+        "x".repeat(bytes)
+    }
+}
+
+fn continue_for_ever(cx: &mut Cx<Busy>) {
+    cx.then(async {}, |_, (), cx| {
+        continue_for_ever(cx);
+        Ok(())
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_closure_does_not_wait_for_the_queued_messages() {
+    let node = alone().await;
+    let busy = node.spawn::<Busy>(()).await.unwrap();
+    let began = Instant::now();
+    let refreshed = busy.refresh().send();
+    for _ in 0..5000 {
+        busy.work().unwrap();
+    }
+
+    refreshed.await.unwrap();
+    assert!(began.elapsed() < ms(110));
+}
+
+/// The clock is not paused, because the chains would keep it from advancing.
+#[tokio::test]
+async fn endless_chains_of_closures_do_not_hold_up_messages() {
+    let node = alone().await;
+    let busy = node.spawn::<Busy>(()).await.unwrap();
+    for _ in 0..20 {
+        busy.begin_chain().unwrap();
+    }
+
+    for _ in 0..100 {
+        busy.download(0).timeout(DEADLINE).await.unwrap();
+    }
+    node.kill(&busy);
+}
+
+#[test]
+fn replies_arrive_at_the_rate_of_an_overloaded_connection() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let busy = a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any());
+
+        // With this delay, the connection carries about 2.5 MiB/s. The callers want 4 MiB/s.
+        world.delay(&a, &b, ms(100)..=ms(100));
+        let mut calls = Vec::new();
+        for _ in 0..30 * 16 {
+            calls.push(a.task(busy.download(256 << 10).send()));
+            sleep(secs(1) / 16).await;
+        }
+
+        let late = calls.split_off(20 * 16);
+        let (asked, mut answered) = (late.len(), 0);
+        for call in late {
+            match call.await.unwrap() {
+                Ok(_) => answered += 1,
+                Err(error) => assert_eq!(error, CallError::Timeout),
+            }
+        }
+        assert!(2 * answered >= asked, "{answered} of {asked} calls were answered");
+        assert!(b.problems().iter().any(|problem| problem.kind == "ReplyTooLate"));
+    });
+}
+
+#[test]
+fn a_shutdown_sends_the_replies_that_wait_for_the_connection() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let busy = a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any());
+        world.delay(&a, &b, ms(10)..=ms(10));
+
+        let calls: Vec<_> =
+            (0..200).map(|_| busy.download(32 << 10).timeout(DEADLINE).send()).collect();
+        sleep(ms(30)).await;
+        let began = Instant::now();
+        b.shutdown().await;
+        assert!(began.elapsed() < secs(2), "the shutdown took {:?}", began.elapsed());
+        for call in calls {
+            call.await.unwrap();
+        }
+    });
+}
