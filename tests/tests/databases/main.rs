@@ -9,6 +9,7 @@ mod carts;
 mod common;
 mod conformance;
 mod connections;
+mod crowds;
 mod durability;
 mod durable_actors;
 mod failover;

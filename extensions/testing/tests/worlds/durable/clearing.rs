@@ -1,6 +1,6 @@
 //! In a database, a cleared state keeps its owner until the instance exits.
 
-use starlings::store::{StateKey, Store as _};
+use starlings::store::{StateChange, StateKey, StateWrite, Store as _};
 use starlings_testing::DatabaseFault;
 
 use super::*;
@@ -53,6 +53,55 @@ fn a_crash_after_the_state_was_cleared_leaves_no_record() {
         let key = StateKey { kind: "accounts".into(), key: "k".into() };
         assert_eq!(world.database().load(&key).await?.owner, None);
         assert_eq!(markers(&node).await?, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_crash_after_many_states_were_cleared_at_once_leaves_no_record() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        for key in 0..30 {
+            account(&node, key).deposit(1).await?;
+        }
+        let closing = (0..30).map(|key| world.spawn(account(&node, key).close().into_future()));
+        for closed in closing.collect::<Vec<_>>() {
+            closed.await??;
+        }
+        assert_eq!(markers(&node).await?, 30);
+        world.crash(&node);
+
+        let node = world.restart(&node).await?;
+        sleep(secs(60)).await;
+        for key in 0..30 {
+            let key = StateKey { kind: "accounts".into(), key: key.to_string().into() };
+            assert_eq!(world.database().load(&key).await?.owner, None);
+        }
+        assert_eq!(markers(&node).await?, 0);
+        Ok(())
+    });
+}
+
+/// With rows, all instances of release 0.1.5 write the marker with the id 0.
+#[test]
+fn a_leftover_marker_with_the_id_0_is_removed() {
+    on_each(&[Store::Database], bank, async |world, node| {
+        account(&node, "k").deposit(1).await?;
+        account(&node, "k").close().await?;
+        let stored = node.tables().keyed_states::<(String, AnyPid)>("starlings.senders");
+        let (name, _) = stored.first(.., 1).await?.pop().ok_or("no marker")?;
+        let key_of = |name: &str| StateKey { kind: "starlings.senders".into(), key: name.into() };
+        let database = world.database();
+        let marker = database.load(&key_of(&name)).await?.state.ok_or("no value")?;
+        account(&node, "k").deposit(1).await?;
+
+        let (key, change) = (key_of("accounts/0"), StateChange::Save(marker));
+        database.take_over(&key, None, 1).await?;
+        database.write(&StateWrite::new(key, 1, 1, change)).await?;
+        assert!(stored.get("accounts/0").await?.is_some());
+
+        sleep(secs(90)).await;
+        assert_eq!(markers(&node).await?, 0);
+        assert_eq!(account(&node, "k").balance().await?, OPENING_BALANCE + 1);
         Ok(())
     });
 }
