@@ -2,6 +2,7 @@
 
 use starlings_runtime::{AnyPid, Node, OnConflict};
 
+use crate::names::Terms;
 #[doc(hidden)]
 pub use crate::{Claim as Claiming, TooManyFacts as Full};
 use crate::{Groups, Key, Members, Metadata, Names, NamesError};
@@ -57,7 +58,8 @@ impl Names {
         metadata: Metadata,
         on_conflict: OnConflict,
     ) -> Result<(), NamesError> {
-        self.put(&Key::new(name)?, pid.as_ref(), metadata, on_conflict.into(), false)
+        let terms = Terms { metadata, policy: on_conflict.into(), ..Terms::default() };
+        self.put(&Key::new(name)?, pid.as_ref(), terms)
     }
 
     /// Returns all names with their owners, sorted by name.

@@ -8,7 +8,7 @@ use starlings_runtime::{Actor, AnyPid, Pid};
 use tokio::task::coop::consume_budget;
 
 use super::conflict::Policy;
-use super::remote::Question;
+use super::remote::{Question, Registration};
 use super::{NameConflict, Names, NamesError};
 use crate::key::{Key, Metadata};
 
@@ -18,33 +18,70 @@ pub struct Claim {
     names: Names,
     name: String,
     pid: AnyPid,
-    metadata: Metadata,
-    policy: Policy,
-    takes_over: bool,
+    terms: Terms,
+}
+
+/// The options of a claim.
+pub(crate) struct Terms {
+    pub(crate) metadata: Metadata,
+    pub(crate) policy: Policy,
+    pub(crate) takes_over: bool,
+    pub(crate) newest_wins: bool,
+}
+
+impl Default for Terms {
+    fn default() -> Self {
+        Self {
+            metadata: Metadata::EMPTY,
+            policy: Policy::Exit,
+            takes_over: false,
+            newest_wins: false,
+        }
+    }
 }
 
 impl Claim {
     pub(super) fn new(names: Names, name: &str, pid: AnyPid) -> Self {
-        let metadata = Metadata::EMPTY;
-        let policy = Policy::default();
-        Self { names, name: name.to_owned(), pid, metadata, policy, takes_over: false }
+        Self { names, name: name.to_owned(), pid, terms: Terms::default() }
     }
 
     /// Attaches metadata to the name, which any node can read.
     pub fn metadata(mut self, metadata: Metadata) -> Self {
-        self.metadata = metadata;
+        self.terms.metadata = metadata;
         self
     }
 
     /// Takes the name from its current owner, which keeps running.
     pub const fn take_over(mut self) -> Self {
-        self.takes_over = true;
+        self.terms.takes_over = true;
+        self
+    }
+
+    /// Takes the name from an actor that also claimed it with this option, and stops that actor. Use this if a user's new login
+    /// should end the old one.
+    ///
+    /// The previous owner runs `terminate` and exits with `NameConflict`, unless its own claim chose [`notify`](Self::notify),
+    /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim does not wait for that. If the two nodes cannot reach each
+    /// other, as in a pause or a partition, it happens when they meet, provided that the newer actor is still running.
+    ///
+    /// A claim is newer than all those to the same name that its node has seen. Between other claims, the wall clocks of their
+    /// nodes decide, and then the nodes' names.
+    ///
+    /// Against a claim without this option, the usual rules apply: the claim fails with `Taken` if that owner is known, unless you
+    /// add [`take_over`](Self::take_over), and the older claim wins a conflict. Avoid mixing the two kinds for one name: if an
+    /// ordinary claim is in conflict with an older and a newer one of this kind, all three actors may lose.
+    ///
+    /// # Errors
+    /// The claim fails with `Call` if the actor's node runs release 0.1.5. Any other node may run that release.
+    #[doc(alias("last writer wins", "latest wins", "single session", "login"))]
+    pub const fn newest_wins(mut self) -> Self {
+        self.terms.newest_wins = true;
         self
     }
 
     /// If the actor loses the name in a conflict, it receives a [`NameConflict`] event instead of exiting.
     pub fn notify(mut self) -> Self {
-        self.policy = Policy::Notify;
+        self.terms.policy = Policy::Notify;
         self
     }
 
@@ -84,20 +121,27 @@ impl Claim {
     where
         F: Future<Output = bool> + Send + 'static,
     {
-        self.policy = Policy::resolve(resolve);
+        self.terms.policy = Policy::resolve(resolve);
         self
     }
 
     async fn run(self) -> Result<(), NamesError> {
         consume_budget().await;
-        let Self { names, name, pid, metadata, policy, takes_over } = self;
+        let Self { names, name, pid, terms } = self;
         let name = Key::new(&name)?;
         if pid.is_local() {
-            return names.put(&name, &pid, metadata, policy, takes_over);
+            return names.put(&name, &pid, terms);
         }
+
+        let Terms { metadata, policy, takes_over, newest_wins } = terms;
         let notifies = policy.notifies_on_wire()?;
-        let serial = pid.serial();
-        let question = Question::Register { name, serial, metadata, notifies, takes_over };
+        let registration =
+            Registration { name, serial: pid.serial(), metadata, notifies, takes_over };
+        let question = if newest_wins {
+            Question::RegisterNewest(registration)
+        } else {
+            Question::Register(registration)
+        };
         names.ask(&pid, &question).await
     }
 }

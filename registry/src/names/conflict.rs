@@ -69,19 +69,38 @@ impl Policy {
             Self::Resolve(_) => Err(NamesError::LocalOnly),
         }
     }
+}
 
-    /// Applies the policy to the loser, without blocking the caller.
-    pub(super) fn apply(self, node: &Node, name: Key, loser: AnyPid, winner: AnyPid) {
-        tracing::warn!(name = %Escaped(&name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
-        let why = format_args!("{winner} had registered the same name, and won the conflict");
-        node.journal().note((Topic::Names, "Conflict"), &name, Some(&loser), &why);
+/// A local actor has lost its name.
+pub(super) struct Loss {
+    pub(super) loser: AnyPid,
+    pub(super) policy: Policy,
+    pub(super) conflict: NameConflict,
+    /// Whether the winner's claim says that the newest wins. The loss is then expected, and no sign of a split brain.
+    pub(super) is_by_newer: bool,
+}
+
+impl Loss {
+    /// Applies the loser's policy, without blocking the caller.
+    pub(super) fn apply(self, node: &Node) {
+        let Self { loser, policy, conflict, is_by_newer } = self;
+        let NameConflict { name, winner } = &conflict;
+        if is_by_newer {
+            tracing::info!(name = %Escaped(name), %loser, %winner, "a cluster name moved to an actor that claimed it with `newest_wins`");
+            let why = format_args!("{winner} has claimed the name with `newest_wins`");
+            node.journal().note((Topic::Names, "Moved"), name, Some(&loser), &why);
+        } else {
+            tracing::warn!(name = %Escaped(name), %loser, %winner, "name conflict lost: two actors had registered the same cluster name, and the actor logged as `winner` keeps the name");
+            let why = format_args!("{winner} had registered the same name, and won the conflict");
+            node.journal().note((Topic::Names, "Conflict"), name, Some(&loser), &why);
+        }
+
         let reason =
             ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} belongs to {winner}"));
-        let conflict = NameConflict { name, winner };
-        match self {
-            Self::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
-            Self::Notify => drop(node.notify_failure(&loser, conflict)),
-            Self::Resolve(resolve) => {
+        match policy {
+            Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
+            Policy::Notify => drop(node.notify_failure(&loser, conflict)),
+            Policy::Resolve(resolve) => {
                 let host = node.clone();
                 node.run(async move {
                     // Use a separate task, so that a panic in user code aborts only that task.

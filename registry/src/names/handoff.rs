@@ -13,9 +13,10 @@ use starlings_runtime::service::{Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::Instant;
 
+use super::claim::Terms;
 use super::standby::{Watchers, is_supervised};
 use super::{Names, NamesError, candidates};
-use crate::key::{Key, Metadata};
+use crate::key::Key;
 use crate::proto::names::{News, State, Value};
 
 /// How long `init` waits for a node that has values for it but sends nothing. The limit is 3 s, because a lost batch is
@@ -114,7 +115,7 @@ impl Names {
         // Add this hook before registering, so that on exit the actor's values are stored before its name is freed.
         let names = self.clone();
         self.0.node().at_end(pid, move || names.on_exit(&actor));
-        self.put(&name, pid, Metadata::EMPTY, on_conflict.into(), false)?;
+        self.put(&name, pid, Terms { policy: on_conflict.into(), ..Terms::default() })?;
         if self.0.read(|state| state.expected(&name).is_some()) {
             handoff.wait_for(Box::pin(self.clone().wait_for_values(name)));
         }

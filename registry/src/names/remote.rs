@@ -6,6 +6,7 @@ use starlings_replication::ask;
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::{AnyPid, CallError, NodeInstance};
 
+use super::claim::Terms;
 use super::conflict::Policy;
 use super::{Names, NamesError};
 use crate::key::{Key, Metadata};
@@ -18,11 +19,23 @@ const QUESTION: u32 = 1;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Question {
     /// Register a name for an actor on the receiving node.
-    Register { name: Key, serial: u64, metadata: Metadata, notifies: bool, takes_over: bool },
+    Register(Registration),
     /// Free a name whose owner runs on the receiving node.
     Unregister { name: Key },
     /// Replace the metadata of a name whose owner runs on the receiving node.
     SetMetadata { name: Key, metadata: Metadata },
+    /// Like `Register`, for a claim which says that the newest wins. Release 0.1.5 refuses it.
+    RegisterNewest(Registration),
+}
+
+/// A claim for an actor on the receiving node. Its fields are sent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Registration {
+    pub(super) name: Key,
+    pub(super) serial: u64,
+    pub(super) metadata: Metadata,
+    pub(super) notifies: bool,
+    pub(super) takes_over: bool,
 }
 
 /// The response to a request. New variants go last.
@@ -77,12 +90,8 @@ pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
         return Vec::new();
     };
     let done = match question {
-        Question::Register { name, serial, metadata, notifies, takes_over } => {
-            let pid =
-                names.0.node().bind(&AnyPid::unbound(names.0.node().instance().clone(), serial));
-            let policy = if notifies { Policy::Notify } else { Policy::Exit };
-            names.put(&name, &pid, metadata, policy, takes_over)
-        }
+        Question::Register(registration) => register(names, registration, false),
+        Question::RegisterNewest(registration) => register(names, registration, true),
         Question::Unregister { name } => {
             let done = names.0.apply(|state, now, outbox| state.unregister(now, &name, outbox));
             done.map_err(NamesError::from)
@@ -110,4 +119,15 @@ pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
         Err(error) => Answer::Failed(error.to_string()),
     };
     Batch::of(QUESTION, Need::Required, &answer).to_vec()
+}
+
+fn register(
+    names: &Names,
+    registration: Registration,
+    newest_wins: bool,
+) -> Result<(), NamesError> {
+    let Registration { name, serial, metadata, notifies, takes_over } = registration;
+    let pid = AnyPid::unbound(names.0.node().instance().clone(), serial);
+    let policy = if notifies { Policy::Notify } else { Policy::Exit };
+    names.put(&name, &pid, Terms { metadata, policy, takes_over, newest_wins })
 }

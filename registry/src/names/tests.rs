@@ -8,7 +8,7 @@ use starlings_runtime::{
 };
 use tokio::time::Instant;
 
-use super::conflict::{Policy, RESOLVE_MAX};
+use super::conflict::{Loss, NameConflict, Policy, RESOLVE_MAX};
 use crate::Registry as _;
 use crate::key::Key;
 
@@ -44,7 +44,8 @@ async fn a_loser_whose_function_hangs_exits_anyway() {
     let end = node.monitor(&loser);
     let winner = AnyPid::unbound(instance("b@h"), 1);
     let policy = Policy::resolve(|_, _| pending());
-    policy.apply(&node, Key::of("leader"), loser.any().clone(), winner);
+    let conflict = NameConflict { name: Key::of("leader"), winner };
+    Loss { loser: loser.any().clone(), policy, conflict, is_by_newer: false }.apply(&node);
     assert_eq!(end.await.reason.kind(), "NameConflict");
     assert!(start.elapsed() >= RESOLVE_MAX && start.elapsed() < 2 * RESOLVE_MAX);
 }

@@ -26,6 +26,7 @@ pub mod cache_loads;
 pub mod cache_truth;
 pub mod conflict_once;
 pub mod monitor_replay;
+pub mod newest_wins;
 pub mod no_resurrection;
 pub mod one_owner;
 pub mod registry_agreement;

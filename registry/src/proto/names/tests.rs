@@ -5,8 +5,8 @@ use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::seniority::LEVEL_MIN;
 use super::{
-    Claim, Event, Fact, MOVED_MAX, MovedFrom, NameError, ORDER_JUMP_MAX, SEEN_BY, SEEN_MAX, Seen,
-    State,
+    Claim, Event, Fact, MOVED_MAX, MovedFrom, NameError, Newest, ORDER_JUMP_MAX, SEEN_BY, SEEN_MAX,
+    Seen, State,
 };
 use crate::key::{Key, Metadata};
 
@@ -413,4 +413,97 @@ fn a_new_owner_ends_a_finish() {
     settle(NOW, &mut nodes);
     assert!(nodes.iter().all(|node| node.finished_owner(&name).is_none()));
     assert_eq!(nodes[0].names_of(&owner).count(), 0);
+}
+
+/// Claims the name `n` so that the newest wins, while the node's wall clock shows this many seconds.
+fn log_in(names: &mut State, pid: &AnyPid, clock: u64) -> Result<Option<AnyPid>, NameError> {
+    log_in_at(names, NOW, pid, clock)
+}
+
+fn log_in_at(
+    names: &mut State,
+    now: Duration,
+    pid: &AnyPid,
+    clock: u64,
+) -> Result<Option<AnyPid>, NameError> {
+    let wall_clock = Duration::from_secs(clock);
+    let options = Newest { metadata: Metadata::EMPTY, wall_clock, takes_over: false };
+    names.register_newest(now, key("n"), pid, options, &mut Vec::new())
+}
+
+fn conflict(loser: &AnyPid, winner: &AnyPid) -> Losses {
+    vec![(key("n"), loser.clone(), winner.clone(), true)]
+}
+
+#[test]
+fn of_logins_that_have_not_met_the_later_clock_wins_and_then_the_greater_node() {
+    for (clock, loser, winner) in [(11, "b", "a"), (10, "a", "b"), (9, "a", "b")] {
+        let mut nodes = [scope("a"), scope("b")];
+        log_in(&mut nodes[1], &pid("b", 1), 10).unwrap();
+        let later = LEVEL_MIN * 100;
+        settle(later, &mut nodes);
+        log_in_at(&mut nodes[0], later, &pid("a", 1), clock).unwrap();
+
+        assert_eq!(connect(later, &mut nodes).concat(), conflict(&pid(loser, 1), &pid(winner, 1)));
+        assert!(nodes.iter().all(|node| owner(node, "n") == Some(pid(winner, 1))));
+    }
+}
+
+#[test]
+fn a_login_beats_one_that_its_node_has_seen_whatever_the_clocks() {
+    for is_lost in [false, true] {
+        let mut nodes = [scope("a"), scope("b")];
+        log_in(&mut nodes[1], &pid("b", 1), 3600).unwrap();
+        connect(NOW, &mut nodes);
+        if is_lost {
+            nodes[0].handle(NOW, Input::Down(&instance("b")), &mut Vec::new());
+            nodes[1].handle(NOW, Input::Down(&instance("a")), &mut Vec::new());
+            settle(LATER, &mut nodes);
+            assert!(nodes[0].names.is_empty());
+        }
+
+        assert_eq!(log_in_at(&mut nodes[0], LATER, &pid("a", 1), 1), Ok(None));
+        let losses = if is_lost { connect(LATER, &mut nodes) } else { settle(LATER, &mut nodes) };
+        assert_eq!(losses, [vec![], conflict(&pid("b", 1), &pid("a", 1))]);
+    }
+}
+
+#[test]
+fn a_login_replaces_a_local_one_but_not_an_ordinary_owner() {
+    let mut names = scope("a");
+    register(&mut names, NOW, "n", &pid("a", 1)).unwrap();
+    assert_eq!(log_in(&mut names, &pid("a", 2), 1), Err(NameError::Taken { owner: pid("a", 1) }));
+
+    assert_eq!(log_in(&mut names, &pid("a", 1), 2), Ok(None));
+    assert_eq!(log_in(&mut names, &pid("a", 2), 1), Ok(Some(pid("a", 1))));
+    assert_eq!(owner(&names, "n"), Some(pid("a", 2)));
+}
+
+#[test]
+fn between_a_login_and_an_ordinary_claim_the_older_wins() {
+    for is_login_older in [false, true] {
+        let mut nodes = [scope("a"), scope("b")];
+        let claim = |names: &mut State, now, pid: &AnyPid, is_login| match is_login {
+            true => log_in_at(names, now, pid, 1).map(drop),
+            false => register(names, now, "n", pid),
+        };
+        claim(&mut nodes[0], NOW, &pid("a", 1), is_login_older).unwrap();
+        settle(LEVEL_MIN, &mut nodes);
+        claim(&mut nodes[1], LEVEL_MIN, &pid("b", 1), !is_login_older).unwrap();
+        assert_eq!(connect(LEVEL_MIN, &mut nodes), [vec![], conflict(&pid("b", 1), &pid("a", 1))]);
+    }
+}
+
+/// Goal: two logins whose nodes are connected only through a node of an earlier release are still ordered by their stamps.
+#[test]
+fn a_stamp_outlasts_the_relay_of_an_earlier_build() {
+    let mut names = scope("a");
+    log_in(&mut names, &pid("a", 1), 7).unwrap();
+    let claim = names.whereis(&key("n")).unwrap().claim.clone();
+
+    let bytes = batch::encode(&Fact::Claim(claim));
+    let EarlierFact::Claim(read) = postcard::from_bytes(&bytes).unwrap() else { panic!("a claim") };
+    let relayed = batch::encode(&EarlierFact::Seen(vec![(instance("a"), 1, read)]));
+    let Fact::Seen(seen) = postcard::from_bytes(&relayed).unwrap() else { panic!("a relay") };
+    assert_eq!(seen[0].claim.stamp(), Some(7_000_000));
 }

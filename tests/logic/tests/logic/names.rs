@@ -1,5 +1,8 @@
 //! Cluster names as programs use them: on several nodes, for actors of any of them.
 
+mod logins;
+mod starts;
+
 use std::collections::BTreeSet;
 
 use starlings::pipe::MemoryNetwork;

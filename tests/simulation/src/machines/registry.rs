@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_registry::proto::groups::{self, Change, Group, MonitorId};
-use starlings_registry::proto::names::{self, Fact, NameError};
+use starlings_registry::proto::names::{self, Fact, NameError, Newest};
 use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::facts::Home;
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
@@ -41,6 +41,8 @@ pub enum Command {
     Register(Key, u64),
     /// An actor takes a name from its current owner.
     ReRegister(Key, u64),
+    /// An actor claims a name so that the newest wins.
+    RegisterNewest(Key, u64),
     /// Unregisters a name.
     Unregister(Key),
     /// Monitors one group, or all groups.
@@ -124,6 +126,8 @@ pub struct Node {
     pub actors: BTreeSet<u64>,
     spawned: u64,
     now: Duration,
+    /// By how much the wall clock is ahead.
+    skew: Duration,
     serves: bool,
     refuses_permille: u32,
     random: Random,
@@ -293,7 +297,9 @@ impl Node {
                 });
             }
             Command::Leave(group, serial) => said = self.leave(group, serial, outputs),
-            Command::Register(name, serial) | Command::ReRegister(name, serial)
+            Command::Register(name, serial)
+            | Command::ReRegister(name, serial)
+            | Command::RegisterNewest(name, serial)
                 if !self.actors.contains(&serial) =>
             {
                 said = Some(Event::Refused(name));
@@ -307,6 +313,9 @@ impl Node {
                 self.names(outputs, |names, outbox| {
                     let _ = names.re_register(now, name, &pid, Metadata::EMPTY, outbox);
                 });
+            }
+            Command::RegisterNewest(name, serial) => {
+                said = Some(self.register_newest(name, serial, outputs));
             }
             Command::Unregister(name) => self.names(outputs, |names, outbox| {
                 if names.unregister(now, &name, outbox).is_ok() {
@@ -358,6 +367,21 @@ impl Node {
         said
     }
 
+    fn register_newest(&mut self, name: Key, serial: u64, outputs: &mut Outputs) -> Event {
+        let (pid, now) = (self.pid(serial), self.now);
+        let mut said = Event::Registered(name.clone(), pid.clone());
+        let options =
+            Newest { metadata: Metadata::EMPTY, wall_clock: now + self.skew, takes_over: false };
+        self.names(outputs, |names, outbox| {
+            match names.register_newest(now, name.clone(), &pid, options, outbox) {
+                Ok(_) => {}
+                Err(NameError::Taken { .. }) => said = Event::Refused(name),
+                Err(error) => panic!("{error}"),
+            }
+        });
+        said
+    }
+
     fn on_message(
         &mut self,
         now: Duration,
@@ -391,6 +415,7 @@ impl Machine for Node {
             actors,
             spawned: 0,
             now: Duration::ZERO,
+            skew: Duration::from_secs(seed % 60),
             serves: true,
             refuses_permille: 0,
             random: Random::new(seed),

@@ -8,6 +8,7 @@ use starlings_registry::Key;
 use starlings_simulation::invariant::Invariant;
 use starlings_simulation::invariants::conflict_once::ConflictOnce;
 use starlings_simulation::invariants::monitor_replay::MonitorReplay;
+use starlings_simulation::invariants::newest_wins::NewestWins;
 use starlings_simulation::invariants::no_resurrection::NoResurrection;
 use starlings_simulation::invariants::one_owner::OneOwner;
 use starlings_simulation::invariants::registry_agreement::RegistryAgreement;
@@ -42,7 +43,8 @@ fn command(random: &mut Random, node: &Node) -> Vec<Command> {
             Some((group, member)) => Command::Leave(group.clone(), *member),
             None => Command::Spawn,
         },
-        560..760 => Command::Register(name, actor),
+        560..680 => Command::Register(name, actor),
+        680..760 => Command::RegisterNewest(key(NewestWins::PREFIX, random.below(2)), actor),
         760..820 => Command::ReRegister(name, actor),
         820..890 => Command::Unregister(name),
         890..930 => Command::Monitor(random.chance(500).then_some(group)),
@@ -87,7 +89,50 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
     world.check(RegistryOwnWrites);
     world.check(RegistryAgreement);
     world.check(OneOwner);
+    world.check(NewestWins::default());
     run_under_faults(seed, random, world, Programs)
+}
+
+/// A workload in which all kinds of claim compete for one name.
+struct MixedClaims;
+
+impl Users<Node> for MixedClaims {
+    const REST: Duration = REST;
+
+    fn round(&mut self, random: &mut Random, world: &mut World<Node>, pause: Duration) -> Duration {
+        let node = random.index(world.len());
+        let Some(machine) = world.machine(node) else { return pause };
+        let actors: Vec<u64> = machine.actors.iter().copied().collect();
+        let name = key("n", 0);
+        let command = match (random.pick(&actors).copied(), random.below(10)) {
+            (None, _) | (_, 0) => Command::Spawn,
+            (Some(actor), 1) => Command::Exit(actor),
+            (Some(actor), 2) => Command::ReRegister(name, actor),
+            (Some(actor), 3..5) => Command::Register(name, actor),
+            (Some(actor), _) => Command::RegisterNewest(name, actor),
+        };
+        world.command(node, command);
+        pause
+    }
+
+    fn end_faults() -> Vec<Command> {
+        Vec::new()
+    }
+}
+
+/// Goal: nodes agree although the two rules for conflicts give no single order of the claims.
+#[test]
+#[ignore = "second tier"]
+fn registry_with_mixed_claims() {
+    swarm("registry_with_mixed_claims", |seed| {
+        let mut random = Random::new(seed);
+        let conditions = NetworkConditions::sessions(&mut random);
+        let mut world: World<Node> = World::new("registry_with_mixed_claims", seed, 4, conditions);
+        world.check(RegistryOwnWrites);
+        world.check(RegistryAgreement);
+        world.check(OneOwner);
+        run_under_faults(seed, random, world, MixedClaims)
+    });
 }
 
 // promise: group.death
@@ -136,6 +181,7 @@ fn names_have_one_owner_over_a_third_node() {
         let mut world: World<Node> = World::new("names_have_one_owner_over", seed, 3, conditions);
         world.check(ConflictOnce::default());
         world.check(RegistryOwnWrites);
+        world.check(NewestWins::default());
         world.check(losses.clone());
         world.cut_one_way(0, 1);
         world.cut_one_way(1, 0);
@@ -146,6 +192,9 @@ fn names_have_one_owner_over_a_third_node() {
             let command = match random.pick(&actors) {
                 Some(actor) if random.chance(100) => Command::Exit(*actor),
                 Some(_) if random.chance(100) => Command::Unregister(name),
+                Some(actor) if random.chance(300) => {
+                    Command::RegisterNewest(key(NewestWins::PREFIX, 0), *actor)
+                }
                 Some(actor) => Command::Register(name, *actor),
                 None => Command::Spawn,
             };
