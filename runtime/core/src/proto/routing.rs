@@ -206,6 +206,17 @@ impl<T: Clone, R: Clone, C, W> Route<T, R, C, W> {
         std::iter::from_fn(next).map(|cast| cast.item).collect()
     }
 
+    /// The number of the latest cast.
+    pub(crate) const fn accepted(&self) -> u64 {
+        self.accepted
+    }
+
+    /// Removes the queued casts up to the one with this number.
+    pub(crate) fn take_up_to(&mut self, number: u64) -> Vec<C> {
+        let next = || self.queue.pop_front_if(|cast| cast.number <= number);
+        std::iter::from_fn(next).map(|cast| cast.item).collect()
+    }
+
     pub(crate) fn take_casts(&mut self) -> Vec<C> {
         let mut casts = std::mem::take(&mut self.returned);
         casts.extend(self.expire(|_| true));

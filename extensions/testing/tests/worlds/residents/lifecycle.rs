@@ -99,12 +99,36 @@ fn casts_that_no_resident_handles_become_dead_letters_and_start_nothing() {
         assert_eq!(dead_letters.try_recv()?.name, "m0");
 
         get(&a, 0).add(1)?;
-        wait(35).await;
+        wait(1).await;
         assert_eq!(dead_letters.try_recv()?.name, "m0");
 
         start_all(&a, 0..1).await?;
         assert_scores(&a, 0..1, 0).await?;
         assert_eq!(starts(), 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn late_casts_neither_reach_the_next_resident_nor_delay_a_shutdown() {
+    World::seeds(1).run(async |world| {
+        let [_a, _b, _c, web] = cluster(&world).await?;
+        start_all(&web, 0..20).await?;
+        for number in 0..20 {
+            get(&web, number).finish().await?;
+            get(&web, number).add(5)?;
+        }
+        wait(1).await;
+
+        for number in 0..10 {
+            matches(&web).start(&id(number), Plan::Play(number)).await?;
+            get(&web, number).add(1)?;
+        }
+        assert_scores(&web, 0..10, 1).await?;
+
+        let began = world.elapsed();
+        web.shutdown().await;
+        assert!(world.elapsed() - began < Duration::from_secs(1));
         Ok(())
     });
 }

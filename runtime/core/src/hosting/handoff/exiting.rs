@@ -27,7 +27,7 @@ impl Handoff {
         self.state.lock().exit().is_some_and(|exit| !exit.is_flushing)
     }
 
-    /// Whether a supervised instance that has exited has finished its work.
+    /// Whether a supervised or keyed instance that has exited has finished its work.
     #[doc(hidden)]
     #[must_use]
     pub fn has_finished(&self) -> bool {
