@@ -79,7 +79,7 @@ impl Node {
             report_drained(parent, core.pid().clone());
         }
         if let Some(name) = core.handoff().and_then(|handoff| handoff.name()) {
-            self.0.progress.killed_names.lock().insert(name);
+            self.0.progress.note_killed(name);
         }
 
         // A link would pass `Killed` on to a healthy actor, whereas it lets that actor outlast a `Shutdown`.
