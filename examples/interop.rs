@@ -1,105 +1,93 @@
-//! A plain ractor actor gets a Starlings pid, so that it can be linked, monitored, named and added to a group.
+//! An unchanged ractor actor is spawned on another node, and then fails over as a cluster singleton.
 
-use starlings::interop::{self, ractor};
 use std::time::Duration;
 
+use starlings::interop::{self, ractor};
 use starlings::prelude::*;
 use starlings::until;
 
-use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, call, cast};
 
 /// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
-/// An ordinary ractor actor, which knows nothing about Starlings.
+/// An ordinary ractor actor. Its argument is its number of sheets.
 struct Printer;
 
+// This attribute is the only change. It writes `HostedPrinter`, the actor type that Starlings runs.
+#[interop::hosted(Printer, name = "example.printer")]
 enum Job {
     Print(String),
-    Printed(RpcReplyPort<Vec<String>>),
+    SheetsLeft(RpcReplyPort<u32>),
     Jam,
 }
 
 #[cfg_attr(feature = "async-trait", ractor::async_trait)]
 impl Actor for Printer {
     type Msg = Job;
-    type State = Vec<String>;
-    type Arguments = ();
+    type State = u32;
+    type Arguments = u32;
 
-    async fn pre_start(&self, _: ActorRef<Job>, (): ()) -> Result<Vec<String>, ActorProcessingErr> {
-        Ok(Vec::new())
+    async fn pre_start(&self, _: ActorRef<Job>, sheets: u32) -> Result<u32, ActorProcessingErr> {
+        Ok(sheets)
     }
 
     async fn handle(
         &self,
         _: ActorRef<Job>,
         job: Job,
-        printed: &mut Vec<String>,
+        sheets: &mut u32,
     ) -> Result<(), ActorProcessingErr> {
         match job {
-            Job::Print(text) => printed.push(text),
-            Job::Printed(reply) => drop(reply.send(printed.clone())),
+            Job::Print(text) => {
+                println!("printing: {text}");
+                *sheets -= 1;
+            }
+            Job::SheetsLeft(reply) => drop(reply.send(*sheets)),
             Job::Jam => return Err("paper jam".into()),
         }
         Ok(())
     }
 }
 
-/// A Starlings actor that links to a printer, and records why the printer exited.
-struct Clerk(Option<ExitReason>);
-
-#[actor]
-impl Clerk {
-    fn init(printer: AnyPid, cx: &mut Cx<Self>) -> Self {
-        cx.trap_exits(true);
-        cx.link(&printer);
-        Self(None)
-    }
-
-    #[info]
-    fn exited(&mut self, exit: Exit) {
-        self.0 = Some(exit.reason);
-    }
-
-    #[call]
-    fn heard(&self) -> Option<ExitReason> {
-        self.0.clone()
-    }
+async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
+    Ok(builder.spawnable::<HostedPrinter>().start().await?)
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let node = Node::builder("office@localhost").start().await?;
-    let (printer, inside) = interop::spawn(&node, Printer, ()).await?;
-    println!("the ractor actor has the pid {printer}");
+    let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
+    a.connect(b.name(), b.address().as_deref()).await?;
 
-    // The actor can be reached by its pid and by ractor's `ActorRef`. Messages are ordered only within each path.
-    printer.cast(Job::Print("by pid".to_owned()))?;
-    let printed = async || ractor::call!(inside, Job::Printed).is_ok_and(|it| it == ["by pid"]);
-    until(SOON, printed).await?;
+    // The pid of a hosted actor has a method for each variant.
+    let pid = a.on(b.name()).spawn::<HostedPrinter>(10).await?;
+    pid.print("a page from another node".to_owned())?;
+    assert_eq!(pid.sheets_left().await?, 9);
 
-    node.register("printer", &printer)?;
-    node.groups().join("printers", &printer)?;
-    assert_eq!(node.groups().members("printers").len(), 1);
+    let monitor = a.monitor(&pid);
+    pid.jam()?;
+    let down = monitor.await;
+    println!("{pid} is down: {}", down.reason);
+    assert_eq!(down.reason, ExitReason::error("paper jam"));
 
-    let clerk = node.spawn::<Clerk>(printer.clone().into()).await?;
-    let end = node.monitor(&printer);
-    printer.cast(Job::Jam)?;
-    let down = end.await;
-    println!("the printer is down: {}", down.reason);
-    let jammed = ExitReason::error("paper jam");
-    assert_eq!(down.reason, jammed);
-    until(SOON, async || clerk.heard().await == Ok(Some(jammed.clone()))).await?;
-    assert_eq!(node.whereis("printer"), None);
-    until(SOON, async || node.groups().members("printers").is_empty()).await?;
+    // The singleton runs on `b`, which starts it first, and `a` is its standby.
+    for (node, sheets) in [(&b, 100), (&a, 200)] {
+        let child = spec::<HostedPrinter>(sheets).cluster_name("printer");
+        Supervisor::one_for_one().child(child).start(node).await?;
+        until(SOON, async || a.names().whereis("printer").is_some()).await?;
+    }
 
-    // An actor that ractor has started can be adopted. Killing its pid then stops it.
-    let (other, _task) = Actor::spawn(None, Printer, ()).await?;
-    let adopted = interop::adopt(&node, other.clone()).await?;
-    node.kill(&adopted);
-    other.wait(None).await?;
-    println!("killed by its pid: {:?}", other.get_status());
+    // Existing ractor code gets a plain `ActorRef`.
+    let printer: ActorRef<Job> = interop::actor_ref(&a, None, a.names().get("printer")).await?;
+    cast!(printer, Job::Print("a page before the failover".to_owned()))?;
+    assert_eq!(call!(printer, Job::SheetsLeft)?, 99);
 
-    node.shutdown().await;
+    b.shutdown().await;
+    cast!(printer, Job::Print("a page after the failover".to_owned()))?;
+    assert_eq!(call!(printer, Job::SheetsLeft)?, 199);
+    println!("the same `ActorRef` has reached the new instance on {}", a.name());
+
+    a.shutdown().await;
     Ok(())
 }

@@ -45,6 +45,8 @@ pub enum Subject {
     TokioTasks,
     Ractor,
     Kameo,
+    /// The actor of `RactorCluster`, hosted on Starlings.
+    HostedRactor,
     RactorCluster,
     KameoRemote,
     Erlang,
@@ -52,13 +54,14 @@ pub enum Subject {
 }
 
 impl Subject {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Starlings,
         Self::Before,
         Self::Tokio,
         Self::TokioTasks,
         Self::Ractor,
         Self::Kameo,
+        Self::HostedRactor,
         Self::RactorCluster,
         Self::KameoRemote,
         Self::Erlang,
@@ -73,6 +76,7 @@ impl Subject {
             Self::TokioTasks => "tokio_tasks",
             Self::Ractor => "ractor",
             Self::Kameo => "kameo",
+            Self::HostedRactor => "hosted_ractor",
             Self::RactorCluster => "ractor_cluster",
             Self::KameoRemote => "kameo_remote",
             Self::Erlang => "erlang",
@@ -104,6 +108,7 @@ impl Subject {
             Self::Tokio => tokio::measure(bench, count).map(Figure::from),
             Self::TokioTasks => tokio::tcp::measure_tasks(bench, count),
             Self::Ractor => ractor::measure(bench, count).map(Figure::from),
+            Self::HostedRactor => starlings::hosted::measure(bench, count),
             Self::Kameo => kameo::measure(bench, count).map(Figure::from),
             Self::Erlang => erlang::measure(bench, count),
             Self::Etcd => etcd::measure(bench, count),
@@ -122,6 +127,7 @@ impl Subject {
             | Self::TokioTasks
             | Self::Ractor
             | Self::Kameo
+            | Self::HostedRactor
             | Self::RactorCluster
             | Self::KameoRemote
             | Self::Erlang

@@ -2,7 +2,8 @@
 
 use crate::child::CALLERS;
 use crate::subjects::Subject::{
-    self, Erlang, Etcd, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio, TokioTasks,
+    self, Erlang, Etcd, HostedRactor, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio,
+    TokioTasks,
 };
 
 /// The kind of work that a workload measures. `count` is the workload's size.
@@ -310,6 +311,14 @@ const DURABLE_MS: u64 = 2000;
 const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
+const REMOTE_AND_HOSTED: &[Subject] = &[
+    Starlings,
+    Tokio,
+    HostedRactor,
+    RactorCluster,
+    KameoRemote,
+    Erlang,
+];
 
 pub static WORKLOADS: [Workload; 66] = [
     Workload {
@@ -353,7 +362,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_cast_64",
         unit: Unit::PerSecond,
         count: 1_000_000,
-        subjects: REMOTE,
+        subjects: REMOTE_AND_HOSTED,
         targets: &[
             Target::Times(Tokio, 0.5),
             Target::Times(Erlang, 10.0),
@@ -393,7 +402,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_call",
         unit: Unit::PerSecond,
         count: 20_000,
-        subjects: REMOTE,
+        subjects: REMOTE_AND_HOSTED,
         targets: &[Target::Times(Tokio, 0.6), Target::Times(Erlang, 1.3)],
     },
     Workload {
@@ -406,6 +415,7 @@ pub static WORKLOADS: [Workload; 66] = [
             Starlings,
             TokioTasks,
             Tokio,
+            HostedRactor,
             RactorCluster,
             KameoRemote,
             Erlang,

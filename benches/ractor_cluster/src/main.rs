@@ -11,6 +11,8 @@ mod cost;
 mod figure;
 #[path = "../../src/own_program.rs"]
 mod own_program;
+#[path = "../../src/subjects/starlings/hosted/sink.rs"]
+mod sink;
 #[path = "../../src/under_bulk.rs"]
 mod under_bulk;
 
@@ -18,14 +20,12 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use child::{
-    CALLERS, LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, by_all, check, payload, rate, serve_at, weight,
-};
-use cost::Meter;
+use child::{LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, payload, serve_at};
 use figure::Figure;
 use own_program::Task;
-use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, call as ask, pg};
+use ractor::{Actor, ActorRef, RpcReplyPort, pg};
 use ractor_cluster::{NodeServer, NodeServerMessage, RactorClusterMessage, client_connect};
+use sink::{Sink, call, call_64, cast, get, put};
 use under_bulk::{Actors, BULK_BYTES};
 
 const COOKIE: &str = "benches";
@@ -51,31 +51,6 @@ enum SinkMessage {
     Put(Vec<u8>),
     #[rpc]
     Get(RpcReplyPort<u64>),
-}
-
-struct Sink;
-
-impl Actor for Sink {
-    type Msg = SinkMessage;
-    type State = u64;
-    type Arguments = ();
-
-    async fn pre_start(&self, _: ActorRef<SinkMessage>, (): ()) -> Result<u64, ActorProcessingErr> {
-        Ok(0)
-    }
-
-    async fn handle(
-        &self,
-        _: ActorRef<SinkMessage>,
-        message: SinkMessage,
-        sum: &mut u64,
-    ) -> Result<(), ActorProcessingErr> {
-        match message {
-            SinkMessage::Put(payload) => *sum += weight(&payload),
-            SinkMessage::Get(reply) => reply.send(*sum)?,
-        }
-        Ok(())
-    }
 }
 
 async fn node(name: &str, port: u16) -> child::Result<ActorRef<NodeServerMessage>> {
@@ -135,67 +110,6 @@ async fn find_sink(group: &str) -> child::Result<ActorRef<SinkMessage>> {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     Err("the server's actor was not found".into())
-}
-
-fn put(sink: &ActorRef<SinkMessage>, payload: Vec<u8>) -> child::Result<()> {
-    sink.cast(SinkMessage::Put(payload))
-        .map_err(|error| error.to_string().into())
-}
-
-async fn get(sink: &ActorRef<SinkMessage>) -> child::Result<u64> {
-    ask!(sink, SinkMessage::Get).map_err(|error| error.to_string().into())
-}
-
-async fn cast(
-    sink: &ActorRef<SinkMessage>,
-    server: u32,
-    bytes: u32,
-    count: u64,
-) -> child::Result<Figure> {
-    let payload = payload(bytes);
-    let meter = Meter::start(server)?;
-    let start = Instant::now();
-    for _ in 0..count {
-        put(sink, payload.clone())?;
-    }
-    let sum = get(sink).await?;
-    let rate = rate(count, start);
-    let figure = meter.stop(rate.into(), count)?;
-    check("the sum", sum, count * weight(&payload))?;
-    Ok(figure)
-}
-
-async fn call(sink: &ActorRef<SinkMessage>, server: u32, count: u64) -> child::Result<Figure> {
-    let payload = payload(SMALL_BYTES);
-    put(sink, payload.clone())?;
-    let meter = Meter::start(server)?;
-    let start = Instant::now();
-    let sum = total(sink.clone(), count).await?;
-    let rate = rate(count, start);
-    let figure = meter.stop(rate.into(), count)?;
-    check("the sum", sum, count * weight(&payload))?;
-    Ok(figure)
-}
-
-async fn call_64(sink: &ActorRef<SinkMessage>, server: u32, count: u64) -> child::Result<Figure> {
-    let payload = payload(SMALL_BYTES);
-    put(sink, payload.clone())?;
-    let meter = Meter::start(server)?;
-    let start = Instant::now();
-    let sum = by_all(CALLERS, count, |each| total(sink.clone(), each)).await?;
-    let rate = rate(count, start);
-    let figure = meter.stop(rate.into(), count)?;
-    check("the sum", sum, count * weight(&payload))?;
-    Ok(figure)
-}
-
-/// The sum of the answers to `count` calls.
-async fn total(sink: ActorRef<SinkMessage>, count: u64) -> child::Result<u64> {
-    let mut sum = 0;
-    for _ in 0..count {
-        sum += get(&sink).await?;
-    }
-    Ok(sum)
 }
 
 /// The two actors of `latency_under_bulk`.

@@ -4,6 +4,7 @@ pub mod cache;
 pub mod durable;
 mod files;
 mod handoff;
+pub mod hosted;
 mod keyed;
 pub mod large_tables;
 mod mesh;

@@ -30,7 +30,7 @@ fn warning(actor: &Actor, handler: &Ident) -> Option<TokenStream> {
 }
 
 /// Names the addresses that have this method, as their own or from a trait of Rust's prelude.
-fn hidden_by(name: &str) -> Option<&'static str> {
+pub(crate) fn hidden_by(name: &str) -> Option<&'static str> {
     match name {
         "any" | "as_ref" | "call" | "cast" => Some("`Pid`"),
         "bind" | "clone_from" | "pid" => Some("`Ref`"),

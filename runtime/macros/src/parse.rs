@@ -403,7 +403,7 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
 }
 
 /// Returns `None` if the rest is no identifier, as in `_type` or `_1`.
-fn without_underscores(written: &Ident) -> Option<Ident> {
+pub(crate) fn without_underscores(written: &Ident) -> Option<Ident> {
     let text = written.to_string();
     let bare = text.trim_start_matches('_');
     // syn accepts `gen`, which is a keyword only from edition 2024 on.
@@ -420,7 +420,7 @@ fn is_context(ty: &Type) -> bool {
 }
 
 /// Returns the `T` of a type `name<T>`.
-fn type_argument<'a>(ty: &'a Type, name: &str) -> Option<&'a Type> {
+pub(crate) fn type_argument<'a>(ty: &'a Type, name: &str) -> Option<&'a Type> {
     let segment = last_segment(ty).filter(|segment| segment.ident == name)?;
     let PathArguments::AngleBracketed(arguments) = &segment.arguments else { return None };
     let GenericArgument::Type(argument) = arguments.args.first()? else { return None };

@@ -1,28 +1,91 @@
-//! The keeper: a ractor supervisor for one ractor actor. It receives that actor's exit reason, and passes it on to the
-//! [`Hosted`](super::Hosted).
+//! The keeper: a ractor supervisor for one ractor actor. It receives that actor's exit reason, and stops the host with it.
 //!
-//! With the proxy and the keeper, one ractor actor takes three tasks. In return, pids, links and names know nothing of
+//! With the host and the keeper, one ractor actor takes three tasks. In return, pids, links and names know nothing of
 //! ractor.
 
-use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, ActorStatus, SupervisionEvent};
+use std::sync::Arc;
 
+use ractor::{
+    Actor, ActorCell, ActorProcessingErr, ActorRef, ActorStatus, Message, SupervisionEvent,
+};
+
+use super::progress::Progress;
 use crate::actor::Result;
-use crate::interop::watched::Panicked;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// The event that reports the exit of the ractor actor to its `Hosted`.
-#[derive(Debug)]
-pub(super) struct Ended(pub(super) ExitReason);
+/// The kind of the exit reason of an actor that has stopped with a text.
+pub(super) const STOPPED: &str = "Stopped";
+
+/// The text with which ractor's `drain` stops an actor.
+pub(super) const DRAINED: &str = "Drained";
+
+/// Its only message says that the actor has exited. ractor delivers supervision events first, so a known reason wins.
+pub(super) struct Keeper<M> {
+    pub(super) node: Node,
+    pub(super) host: AnyPid,
+    pub(super) progress: Arc<Progress<M>>,
+    /// The exit reason after ractor's `drain`.
+    pub(super) drained: ExitReason,
+}
 
 /// A handle to a keeper. Dropping it stops the keeper, and kills the actor that the keeper supervises.
 #[derive(Debug)]
-pub(super) struct KeeperGuard(ActorCell);
+pub(super) struct KeeperGuard(pub(super) ActorRef<()>);
+
+impl<M: Message> Keeper<M> {
+    pub(super) async fn start(self) -> Result<KeeperGuard> {
+        let (keeper, _task) = Actor::spawn(None, self, ()).await?;
+        Ok(KeeperGuard(keeper))
+    }
+
+    fn report(&self, reason: ExitReason) {
+        if self.progress.has_exited() {
+            return;
+        }
+
+        // The stop comes first, so that the host takes no further message from its mailbox.
+        self.node.stop(&self.host, reason.clone());
+        self.progress.on_exited(reason);
+    }
+
+    /// Converts the text with which a ractor actor stops to an exit reason.
+    fn reason_of_stop(&self, why: Option<&str>) -> ExitReason {
+        match why {
+            None | Some("normal") => ExitReason::Normal,
+            Some("shutdown") => ExitReason::Shutdown,
+            Some(DRAINED) => self.drained.clone(),
+            // ractor's own texts for a kill, and for a task that its runtime dropped.
+            Some("killed" | "actor_task_cancelled") => ExitReason::Killed,
+            Some(text) => ExitReason::custom(STOPPED, text),
+        }
+    }
+}
 
 impl KeeperGuard {
-    pub(super) fn cell(&self) -> ActorCell {
-        self.0.clone()
+    /// Arranges for the keeper to learn of the exit of a running ractor actor: as its supervisor if possible, and from a
+    /// task otherwise.
+    pub(super) fn watch(&self, node: &Node, actor: &ActorCell) -> Result<()> {
+        if actor.get_status() >= ActorStatus::Stopping {
+            return Err(ExitReason::NoProc);
+        }
+        if actor.try_get_supervisor().is_none() {
+            actor.link(self.0.get_cell());
+        }
+
+        // A ractor actor that is draining accepts no new supervisor.
+        let supervisor = actor.try_get_supervisor().map(|supervisor| supervisor.get_id());
+        if supervisor != Some(self.0.get_id()) {
+            let keeper = self.0.clone();
+            let actor = actor.clone();
+            node.run(async move {
+                // Without a timeout, `wait` cannot fail.
+                let _ = actor.wait(None).await;
+                let _ = keeper.cast(());
+            });
+        }
+        Ok(())
     }
 }
 
@@ -32,55 +95,19 @@ impl Drop for KeeperGuard {
     }
 }
 
-/// Starts a keeper that reports to `pid`.
-pub(super) async fn start(node: Node, pid: AnyPid, panicked: Panicked) -> Result<KeeperGuard> {
-    let (keeper, _task) = Actor::spawn(None, Keeper { node, pid, panicked }, ()).await?;
-    Ok(KeeperGuard(keeper.get_cell()))
-}
-
-/// Arranges for the exit of a running ractor actor to be reported to `pid`. The keeper reports it if it can become that
-/// actor's supervisor, and a task does otherwise.
-pub(super) fn watch(
-    node: &Node,
-    pid: &AnyPid,
-    actor: &ActorCell,
-    keeper: &KeeperGuard,
-) -> Result<()> {
-    if actor.get_status() >= ActorStatus::Stopping {
-        return Err(ExitReason::NoProc);
-    }
-    if actor.try_get_supervisor().is_none() {
-        actor.link(keeper.cell());
-    }
-    // A ractor actor that is draining accepts no new supervisor.
-    let supervisor = actor.try_get_supervisor().map(|supervisor| supervisor.get_id());
-    if supervisor != Some(keeper.0.get_id()) {
-        let here = node.clone();
-        let pid = pid.clone();
-        let actor = actor.clone();
-        node.run(async move {
-            // Without a timeout, `wait` cannot fail.
-            let _ = actor.wait(None).await;
-            let reason = ExitReason::custom("Unknown", "the ractor actor has exited, and ractor reports the reason only to the actor's own supervisor");
-            here.notify(&pid, Ended(reason));
-        });
-    }
-    Ok(())
-}
-
-struct Keeper {
-    node: Node,
-    pid: AnyPid,
-    panicked: Panicked,
-}
-
 #[cfg_attr(feature = "async-trait", ractor::async_trait)]
-impl Actor for Keeper {
+impl<M: Message> Actor for Keeper<M> {
     type Msg = ();
     type State = ();
     type Arguments = ();
 
     async fn pre_start(&self, _: ActorRef<()>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+
+    async fn handle(&self, _: ActorRef<()>, (): (), (): &mut ()) -> Result<(), ActorProcessingErr> {
+        let why = "the ractor actor has exited, and ractor reports the reason only to the actor's own supervisor";
+        self.report(ExitReason::custom("Unknown", why));
         Ok(())
     }
 
@@ -90,25 +117,11 @@ impl Actor for Keeper {
         event: SupervisionEvent,
         (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        let reason = if let SupervisionEvent::ActorTerminated(_, _, why) = event {
-            of_stop(why)
+        if let SupervisionEvent::ActorTerminated(_, _, why) = event {
+            self.report(self.reason_of_stop(why.as_deref()));
         } else if let SupervisionEvent::ActorFailed(_, error) = event {
-            self.panicked.reason_of(&error)
-        } else {
-            return Ok(());
-        };
-        self.node.notify(&self.pid, Ended(reason));
+            self.report(self.progress.reason_of(&error));
+        }
         Ok(())
-    }
-}
-
-/// Converts the text with which a ractor actor stops to an exit reason.
-fn of_stop(why: Option<String>) -> ExitReason {
-    match why.as_deref() {
-        None | Some("normal") => ExitReason::Normal,
-        Some("shutdown") => ExitReason::Shutdown,
-        // ractor's own texts for a kill, and for a task that its runtime dropped.
-        Some("killed" | "actor_task_cancelled") => ExitReason::Killed,
-        Some(text) => ExitReason::custom("Stopped", text),
     }
 }

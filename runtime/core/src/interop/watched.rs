@@ -1,54 +1,87 @@
-//! Records whether a ractor actor has panicked, because ractor reports panics and errors in the same way.
+//! The wrapper around a hosted ractor actor, which tells the host when a handler begins, finishes or panics.
 
-use std::sync::Arc;
+use std::any::type_name;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use ractor::{Actor, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
+use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr, RactorErr, SupervisionEvent};
 
-use crate::reason::ExitReason;
+use super::directory::Entry;
+use super::progress::Progress;
+use super::work::Tracked;
+use crate::diagnostics::problems::Loss;
+use crate::node::Node;
 
 /// Passes every call on to `actor`.
-pub(super) struct Watched<T> {
-    pub(super) actor: T,
-    pub(super) panicked: Panicked,
+pub(super) struct Watched<T: Actor> {
+    actor: T,
+    node: Node,
+    progress: Arc<Progress<T::Msg>>,
+    keeper: ActorRef<()>,
+    entry: OnceLock<Entry>,
+    _tracked: Tracked,
 }
 
-/// Whether the actor's code has panicked. The flag is shared with the code that later reports the actor's exit.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Panicked(Arc<AtomicBool>);
+/// Enters an actor into the directory. That must precede `pre_start`, which may put `myself` into a message.
+pub(super) type Register<M> = Box<dyn FnOnce(&ActorRef<M>) -> Entry + Send>;
 
-impl Panicked {
-    /// Returns the exit reason of an actor that ractor reports as failed.
-    pub(super) fn reason_of(&self, error: &ActorProcessingErr) -> ExitReason {
-        let reason = ExitReason::error(error);
-        match (self.0.load(Ordering::Acquire), reason) {
-            (true, ExitReason::Error(message)) => ExitReason::Panic(message),
-            (_, reason) => reason,
-        }
-    }
-
-    /// The exit reason of an actor that did not start.
-    pub(super) fn reason_of_start(&self, error: SpawnErr) -> ExitReason {
-        match error {
-            SpawnErr::StartupFailed(error) => self.reason_of(&error),
-            error @ (SpawnErr::ActorAlreadyStarted | SpawnErr::ActorAlreadyRegistered(_)) => {
-                ExitReason::error(error)
-            }
-        }
-    }
-
-    fn guard(&self) -> PanicGuard<'_> {
-        PanicGuard(self)
-    }
+pub(super) struct Arguments<T: Actor> {
+    pub(super) own: T::Arguments,
+    pub(super) register: Option<Register<T::Msg>>,
 }
 
 /// A guard that is on the stack while the actor's code runs. It sets the flag if a panic drops it during unwinding.
-struct PanicGuard<'a>(&'a Panicked);
+struct PanicGuard<'a>(&'a AtomicBool);
+
+impl<T: Actor> Watched<T> {
+    pub(super) fn new(
+        actor: T,
+        node: Node,
+        progress: Arc<Progress<T::Msg>>,
+        keeper: ActorRef<()>,
+    ) -> Self {
+        let tracked = progress.work.track(&node);
+        Self { actor, node, progress, keeper, entry: OnceLock::new(), _tracked: tracked }
+    }
+
+    fn begin(&self) -> PanicGuard<'_> {
+        self.progress.work.begin();
+        PanicGuard(&self.progress.has_panicked)
+    }
+
+    /// A step that fails never finishes, so whoever waits for it sees the actor's exit instead.
+    fn finish<V>(&self, outcome: Result<V, ActorProcessingErr>) -> Result<V, ActorProcessingErr> {
+        if outcome.is_ok() {
+            self.progress.on_finished();
+        }
+        outcome
+    }
+
+    /// Whether a handler has failed only because the host's drain refused its cast to `myself`.
+    fn is_cut_off(&self, error: &ActorProcessingErr) -> bool {
+        let messaging = match error.downcast_ref::<RactorErr<T::Msg>>() {
+            Some(RactorErr::Messaging(messaging)) => Some(messaging),
+            _ => error.downcast_ref::<MessagingErr<T::Msg>>(),
+        };
+        matches!(messaging, Some(MessagingErr::SendErr(_)))
+            && self.progress.is_draining.load(Ordering::Acquire)
+    }
+}
+
+impl<T: Actor> Drop for Watched<T> {
+    /// The keeper gets no event if the program has given the actor another supervisor.
+    fn drop(&mut self) {
+        let has_started = self.progress.work.finished() > 0;
+        if has_started {
+            let _ = self.keeper.cast(());
+        }
+    }
+}
 
 impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.0.0.store(true, Ordering::Release);
+            self.0.store(true, Ordering::Release);
         }
     }
 }
@@ -57,15 +90,19 @@ impl Drop for PanicGuard<'_> {
 impl<T: Actor> Actor for Watched<T> {
     type Msg = T::Msg;
     type State = T::State;
-    type Arguments = T::Arguments;
+    type Arguments = Arguments<T>;
 
     async fn pre_start(
         &self,
         myself: ActorRef<T::Msg>,
-        args: T::Arguments,
+        args: Arguments<T>,
     ) -> Result<T::State, ActorProcessingErr> {
-        let _guard = self.panicked.guard();
-        self.actor.pre_start(myself, args).await
+        if let Some(register) = args.register {
+            self.entry.get_or_init(|| register(&myself));
+        }
+
+        let _guard = self.begin();
+        self.finish(self.actor.pre_start(myself, args.own).await)
     }
 
     async fn post_start(
@@ -73,8 +110,8 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _guard = self.panicked.guard();
-        self.actor.post_start(myself, state).await
+        let _guard = self.begin();
+        self.finish(self.actor.post_start(myself, state).await)
     }
 
     async fn post_stop(
@@ -82,8 +119,8 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _guard = self.panicked.guard();
-        self.actor.post_stop(myself, state).await
+        let _guard = self.begin();
+        self.finish(self.actor.post_stop(myself, state).await)
     }
 
     async fn handle(
@@ -92,8 +129,18 @@ impl<T: Actor> Actor for Watched<T> {
         message: T::Msg,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _guard = self.panicked.guard();
-        self.actor.handle(myself, message, state).await
+        let _guard = self.begin();
+        self.progress.on_received(&message);
+
+        match self.actor.handle(myself, message, state).await {
+            // As a failure, this would lose the rest of the queue, and skip `post_stop`.
+            Err(error) if self.is_cut_off(&error) => {
+                let why = "the ractor actor was still casting to itself at the end of its drain";
+                self.node.report_problem(Loss::Discarded.problem(type_name::<T>(), &why));
+                self.finish(Ok(()))
+            }
+            outcome => self.finish(outcome),
+        }
     }
 
     async fn handle_supervisor_evt(
@@ -102,7 +149,7 @@ impl<T: Actor> Actor for Watched<T> {
         event: SupervisionEvent,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
-        let _guard = self.panicked.guard();
-        self.actor.handle_supervisor_evt(myself, event, state).await
+        let _guard = self.begin();
+        self.finish(self.actor.handle_supervisor_evt(myself, event, state).await)
     }
 }

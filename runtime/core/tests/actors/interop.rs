@@ -284,7 +284,6 @@ async fn a_stop_waits_for_the_message_at_hand_and_a_kill_does_not() {
     worker.leaves_nothing(&a).await;
 }
 
-/// The queued messages are in ractor's queue by then, and a stop would overtake them.
 #[tokio::test(start_paused = true)]
 async fn a_drained_actor_handles_what_is_queued() {
     let a = node("a@h");
@@ -296,7 +295,7 @@ async fn a_drained_actor_handles_what_is_queued() {
     worker.pid.cast(Message::Get(sender.into())).unwrap();
     let drained = a.drain(&worker.pid, Duration::from_secs(10));
     let released = async {
-        eventually("it drains", async || worker.actor.get_status() == ActorStatus::Draining).await;
+        eventually("it drains", async || worker.pid.cast(Message::Add(0)).is_err()).await;
         go_on.send(()).unwrap();
     };
     let (reason, ()) = tokio::join!(drained, released);

@@ -74,9 +74,13 @@ pub(super) fn unused_arm(actor: &Actor) -> Option<TokenStream> {
     Some(quote!(#message::__StarlingsUnused(__starlings_never, _) => match __starlings_never {},))
 }
 
-/// Converts a method name such as `add_item` to a variant name such as `AddItem`.
 pub(super) fn variant(function: &Function) -> Ident {
-    let name = function.ident.to_string();
+    variant_of(&function.ident)
+}
+
+/// Converts a method name such as `add_item` to a variant name such as `AddItem`.
+pub(crate) fn variant_of(method: &Ident) -> Ident {
+    let name = method.to_string();
     let name = name.trim_start_matches("r#");
 
     let mut variant = String::new();
@@ -87,7 +91,7 @@ pub(super) fn variant(function: &Function) -> Ident {
         }
         variant.push_str(letters.as_str());
     }
-    Ident::new(&variant, function.span())
+    Ident::new(&variant, method.span())
 }
 
 /// Generates the fields of a message with their variables, for an expression or a pattern. `mode` is the `ref` of a pattern.
