@@ -2,7 +2,8 @@
 //!
 //! While the node finishes its work, they stay members, because that work and the broadcasts of other nodes may need them.
 //! Picks only rank them last. They leave shortly before they stop taking calls, so that a program which chooses among the
-//! members itself does not call them in vain.
+//! members itself does not call them in vain. Members whose traffic is all that keeps the node busy leave earlier, since that
+//! work would never end otherwise.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -10,7 +11,9 @@ use std::time::Duration;
 
 use crate::actor::cell::AnyCell;
 use crate::drain::quiescence::Members;
+use crate::drain::work_tracking::Watch;
 use crate::node::Node;
+use crate::node::progress::Phase;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
@@ -32,6 +35,17 @@ impl Node {
         let members = actors.iter().filter(|cell| cell.core().has_joined_group());
         let pids: Vec<_> = members.map(|cell| cell.core().pid().clone()).collect();
         !pids.is_empty() && self.registry().is_some_and(|registry| registry.retire(self, &pids))
+    }
+
+    /// Runs beside a wait for the node's work, and never returns. Whenever only the traffic to members is left, it takes those
+    /// that cause work out of their groups. Idle members stay.
+    pub(super) async fn keep_withdrawing_busy_members(&self, watch: &Watch) {
+        loop {
+            self.timeout(LINGER, pending::<()>()).await;
+            if self.0.progress.has_reached(Phase::Tasks) {
+                self.withdraw_from_groups(&watch.causes_of_work());
+            }
+        }
     }
 
     /// Takes actors that are about to stop out of their groups, and waits until the other nodes have noticed.

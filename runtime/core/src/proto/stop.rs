@@ -11,11 +11,13 @@ mod hold;
 mod marks;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 use std::time::Duration;
 
 pub(crate) use hold::{NODE_HOLD_MAX, TimerHold};
 pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
+pub(crate) use traffic::Traffic;
 
 use crate::call::CALL_TIMEOUT_DEFAULT;
 
@@ -83,7 +85,7 @@ impl Schedule {
         Some(end_of_work.saturating_add(CALL_TIMEOUT_DEFAULT.min(reserve / 2)))
     }
 
-    /// When the handlers that were already running at the end of work are killed. The other half stays for `terminate`.
+    /// From when slow handlers are killed. The other half stays for `terminate`.
     pub(crate) fn end_of_handlers(&self) -> Option<Duration> {
         let end_of_work = self.end_of_work()?;
         Some(end_of_work + self.deadline()?.saturating_sub(end_of_work) / 2)

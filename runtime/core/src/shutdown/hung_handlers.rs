@@ -1,8 +1,11 @@
 //! Kills the handlers that hang in a drain together, so that they cannot use up the time for `terminate` one after another.
 //!
-//! A handler *hangs* if it was running when the time for work ended, and is still running halfway from there to the deadline.
+//! The node samples the running handlers, and one *hangs* if it appears in two samples in a row. The second sample is taken
+//! halfway from the end of work to the deadline. More follow, because a slow actor may just have begun its next handler.
 
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::LOG_TARGET;
 use super::drain::is_keyed;
@@ -18,14 +21,35 @@ use crate::proto::supervision::Shutdown;
 use crate::proto::timeouts::SHUTDOWN_DEFAULT;
 use crate::reason::ExitReason;
 
+/// The time between two samples, unless the deadline is short. Most calls take less than 1 s.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
 impl Node {
     /// Runs beside the shutdown of a node that drains. Without a deadline, it kills nothing.
     pub(super) async fn kill_hung_handlers(&self) {
         self.until_limit(Schedule::end_of_work).await;
-        let running: OrdMap<_, _> =
-            self.actors().iter().filter_map(|cell| Some((serial(cell), handler(cell)?))).collect();
+        self.until_limit(|times| Some(times.end_of_handlers()?.saturating_sub(SAMPLE_INTERVAL)))
+            .await;
+        let mut running = self.running_handlers();
 
         self.until_limit(Schedule::end_of_handlers).await;
+        let interval = self.grace_period(SAMPLE_INTERVAL);
+        loop {
+            self.kill_those_still_in(&running);
+            if self.time_to_kill().is_none_or(|left| left <= interval) {
+                return;
+            }
+            running = self.running_handlers();
+            self.timeout(interval, pending::<()>()).await;
+        }
+    }
+
+    /// Identifies the running handlers, by the serials of their actors.
+    fn running_handlers(&self) -> OrdMap<u64, u32> {
+        self.actors().iter().filter_map(|cell| Some((serial(cell), handler(cell)?))).collect()
+    }
+
+    fn kill_those_still_in(&self, running: &OrdMap<u64, u32>) {
         let mut actors = self.program_actors();
         actors.retain(|cell| cell.activity().is_some_and(|activity| !activity.is_built_in()));
         let mut hung = actors.clone();
@@ -41,7 +65,7 @@ impl Node {
         }
 
         let killed = type_names(hung.iter());
-        tracing::warn!(target: LOG_TARGET, node = %self.name(), count = hung.len(), killed, "killing the actors whose handlers hang, so that the others have time for `terminate`: give those handlers a timeout, or raise the actors' `shutdown` time");
+        tracing::warn!(target: LOG_TARGET, node = %self.name(), count = hung.len(), killed, "killing the actors whose handlers hang, so that the others have time for `terminate`: move long waits from those handlers to `cx.task`, or end them when `node.is_leaving()`");
         for cell in &hung {
             self.kill_for_good(cell);
         }

@@ -60,7 +60,6 @@ async fn assert_chooses(node: &Node, expected: &str) {
     for pick in [Pick::Random, Pick::RoundRobin, Pick::LeastBusy] {
         assert_eq!(picked_nodes(node, pick), expected, "{pick:?}");
     }
-    assert_eq!(spread_nodes(node).await, expected);
 
     // Several open calls make the members busy.
     let pool = node.groups().get::<Worker>("workers", Pick::LeastBusy);
@@ -78,11 +77,13 @@ fn a_starting_node_is_passed_over_by_the_others_until_it_serves() {
         sleep(secs(1)).await;
         assert_chooses(&a, "a").await;
         assert_chooses(&b, "ab").await;
+        assert_eq!(spread_nodes(&a).await, "a");
 
         c.begin_serving();
         sleep(secs(1)).await;
         assert_chooses(&a, "ac").await;
         assert_chooses(&b, "abc").await;
+        assert_eq!(spread_nodes(&a).await, "ac");
     });
 }
 
@@ -91,7 +92,18 @@ fn nodes_that_all_start_at_once_spread_their_work() {
     simulate(async |world| {
         for node in starting_nodes(&world).await {
             assert_chooses(&node, "abc").await;
+            assert_eq!(spread_nodes(&node).await, "abc");
         }
+    });
+}
+
+#[test]
+fn a_starting_node_spreads_its_children_although_another_node_serves_first() {
+    simulate(async |world| {
+        let [a, b, _] = starting_nodes(&world).await;
+        a.begin_serving();
+        sleep(secs(1)).await;
+        assert_eq!(spread_nodes(&b).await, "abc");
     });
 }
 

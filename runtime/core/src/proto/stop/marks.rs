@@ -85,6 +85,15 @@ impl Marks {
             || self.occupied.contains(&actor)
     }
 
+    /// Lists the marked actors, some of them twice.
+    pub(super) fn marked(&self) -> impl Iterator<Item = &u64> {
+        self.due.keys().chain(self.asked.keys()).chain(&self.occupied)
+    }
+
+    pub(super) fn occupied(&self) -> &OrdSet<u64> {
+        &self.occupied
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.due.is_empty() && self.asked.is_empty() && self.occupied.is_empty()
     }

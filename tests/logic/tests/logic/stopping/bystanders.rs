@@ -11,7 +11,7 @@ use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use tokio::time::sleep;
 
-use super::{Stage, Tally, draining, time_of};
+use super::{Desk, Stage, StageMethods as _, Tally, draining, time_of};
 
 #[derive(Debug)]
 struct Refresh;
@@ -31,6 +31,11 @@ impl Client {
     #[cast]
     async fn hang(&self) {
         pending::<()>().await;
+    }
+
+    #[cast]
+    async fn upload(&self, time: Duration) {
+        sleep(time).await;
     }
 
     #[call]
@@ -56,6 +61,20 @@ impl Parent {
 
     fn terminate(&mut self, _: &ExitReason) {
         self.0.terminated.fetch_add(1, SeqCst);
+    }
+}
+
+/// A healthy actor with a slow `terminate`.
+struct Uploader;
+
+#[actor(name = "test.stopping.uploader")]
+impl Uploader {
+    fn init() -> Self {
+        Self
+    }
+
+    async fn terminate(&mut self, _: &ExitReason) {
+        sleep(secs(2)).await;
     }
 }
 
@@ -167,6 +186,92 @@ fn a_stop_does_not_wait_for_a_reply_whose_caller_has_given_up() {
 
             let (_, took) = tokio::join!(polls, stop);
             assert!(secs(2) < took && took < secs(4), "{is_local}, {is_dropped}: {took:?}");
+        });
+    }
+}
+
+#[test]
+fn backlogs_of_slow_messages_leave_time_for_terminate_and_a_backlog_of_quick_ones_is_not_killed() {
+    for (deadline, time) in [(secs(9), secs(4)), (secs(27), secs(4)), (secs(27), secs(10))] {
+        simulate(async |world| {
+            let (node, tally) = (draining(&world).await, Arc::<Tally>::default());
+            let names: Vec<_> = (0..20).map(|number| format!("client-{number}")).collect();
+            let tree =
+                Supervisor::one_for_one().child(spec::<Stage>(Arc::clone(&tally)).name("quick"));
+            let tree = names.iter().fold(tree, |tree, name| tree.child(client(name)));
+            tree.start(&node).await.unwrap();
+
+            for name in &names {
+                for _ in 0..20 {
+                    node.get::<Client>(name).upload(time).unwrap();
+                }
+                sleep(ms(470)).await;
+            }
+            let quick = node.get::<Stage>("quick").pid().await.unwrap();
+            for _ in 0..300 {
+                quick.bounce(quick.clone(), 1).unwrap();
+            }
+
+            node.shutdown_within(deadline).await;
+            assert_eq!(tally.terminated.load(SeqCst), 1, "{deadline:?}, {time:?}");
+        });
+    }
+}
+
+#[test]
+fn hung_children_on_another_node_leave_time_for_terminate_and_still_exit() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| {
+            builder.drain_within(secs(30)).spawnable::<Client>().spawnable::<Uploader>()
+        })
+        .await;
+        let tally = Arc::<Tally>::default();
+        let on_b = || Placement::FirstOf(vec![b.name().clone()]);
+        let mut tree = Supervisor::one_for_one()
+            .child(spec::<Stage>(Arc::clone(&tally)))
+            .child(spec_on::<Uploader>(on_b(), ()).group("healthy"));
+        for number in 0..8 {
+            tree = tree.child(spec_on::<Client>(on_b(), ()).id(format!("{number}")).group("hung"));
+        }
+        tree.start(&a).await.unwrap();
+        sleep(secs(1)).await;
+
+        let healthy = b.monitor(&b.groups().members("healthy")[0]);
+        let mut exits = Vec::new();
+        for pid in b.groups().members_as::<Client>("hung") {
+            pid.hang().unwrap();
+            exits.push(b.monitor(&pid));
+        }
+        assert_eq!(exits.len(), 8);
+
+        a.shutdown_within(secs(27)).await;
+        assert_eq!(tally.terminated.load(SeqCst), 1);
+        assert_eq!(healthy.await.reason, ExitReason::Shutdown);
+        for exit in exits {
+            tokio::time::timeout(secs(10), exit).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_tree_that_never_finishes_starting_stops_in_time_and_its_started_actors_terminate() {
+    for deadline in [secs(9), secs(27)] {
+        simulate(async |world| {
+            let [node] =
+                mesh(&world, ["a"], |builder| builder.starting().drain_within(secs(30))).await;
+            let tally = Arc::<Tally>::default();
+            let tree = Supervisor::one_for_one()
+                .child(spec::<Stage>(Arc::clone(&tally)))
+                .child(spec::<Desk>(secs(3600)).start_timeout(secs(3600)));
+            let stop = async {
+                sleep(secs(1)).await;
+                time_of(node.shutdown_within(deadline)).await
+            };
+
+            let (started, took) = tokio::join!(tree.start(&node), stop);
+            started.unwrap_err();
+            assert!(took < deadline, "{took:?}");
+            assert_eq!(tally.terminated.load(SeqCst), 1, "{deadline:?}");
         });
     }
 }
