@@ -172,7 +172,7 @@ fn constructor(variant: &Variant) -> TokenStream {
     }
 
     let fields = variant.fields.iter().map(|Field { member, name, .. }| match member {
-        Some(member) if member.to_string() != name.to_string() => quote!(#member: #name),
+        Some(member) if member != name => quote!(#member: #name),
         _ => quote!(#name),
     });
     quote!(#path { #(#fields),* })

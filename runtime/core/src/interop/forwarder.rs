@@ -68,7 +68,7 @@ impl<A: Referable> Forwarder<A> {
 
                 // Unlike a stop, this lets the queued messages pass, so that they are counted.
                 let _ = inlet.0.drain();
-                pending().await
+                pending::<()>().await;
             };
             first(ending, self.forward(queue)).await;
 
