@@ -8,7 +8,9 @@
 //! socket buffer it could not. Requests and casts have separate shares of a lane, because whichever kind waits would
 //! otherwise keep the lane full. Under overload, old requests are refused, or each would be sent too late for its answer.
 //! A reply waits in the same way, and an old one is dropped, or the connection would carry only replies that nobody awaits.
+//! Callers that drop their calls have no known deadline. Their replies are withdrawn, and the newest of the others go first.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,9 +52,13 @@ const TIME_LEFT_FACTOR: u32 = 3;
 pub(super) struct SendQueue {
     entries: OrdMap<Position, Entry>,
     requests: OrdMap<CallRef, Position>,
+    /// The queued replies, by the peer's numbers of the calls.
+    replies: OrdMap<CallRef, Position>,
     senders: OrdMap<u64, Sender>,
     /// The senders whose first envelope waits for a busy lane.
     ranked: OrdMap<Rank, LaneKey>,
+    /// Those of them whose first envelope was a reply when they were ranked.
+    repliers: OrdMap<Age, LaneKey>,
     /// For each lane, about how many bytes each waiting sender has had.
     served: OrdMap<u8, u64>,
     /// How many entries were added since the queue was last empty. It numbers them.
@@ -66,6 +72,8 @@ pub(super) struct SendQueue {
     missed: Duration,
     /// The time limit of the latest reply that was sent, if it had waited for more than half of that.
     tight_reply: Duration,
+    /// The longest that a reply had waited when its caller left, since the queue was last empty.
+    abandoned_wait: Duration,
     /// How long the latest request that was sent had waited.
     pub(super) latest_wait: Duration,
 }
@@ -103,6 +111,19 @@ struct Rank {
     number: u64,
 }
 
+/// Orders the senders that wait for a lane, newest envelope first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Age {
+    lane: u8,
+    number: Reverse<u64>,
+}
+
+impl Rank {
+    const fn age(self) -> Age {
+        Age { lane: self.lane, number: Reverse(self.number) }
+    }
+}
+
 impl Position {
     pub(super) const fn sender(self) -> LaneKey {
         LaneKey(self.sender)
@@ -117,6 +138,10 @@ impl Entry {
             Class::Reply { deadline, .. } => Some(deadline.saturating_duration_since(self.since)),
             Class::Cast | Class::Forced | Class::Batch { .. } => None,
         }
+    }
+
+    const fn is_reply(&self) -> bool {
+        matches!(self.options.class, Class::Reply { .. })
     }
 
     /// The bytes that count against the limit of the entry's class.
@@ -160,7 +185,10 @@ impl SendQueue {
                 self.cast_bytes += entry.weight();
             }
             Class::Forced => self.forced_bytes += entry.weight(),
-            Class::Reply { .. } => self.reply_bytes += entry.weight(),
+            Class::Reply { call, .. } => {
+                self.reply_bytes += entry.weight();
+                self.replies.insert(call, position);
+            }
             Class::Request { .. } | Class::Batch { .. } => {
                 sender.request_bytes += entry.weight();
                 self.request_bytes += entry.weight();
@@ -184,7 +212,10 @@ impl SendQueue {
                 self.cast_bytes -= entry.weight();
             }
             Class::Forced => self.forced_bytes -= entry.weight(),
-            Class::Reply { .. } => self.reply_bytes -= entry.weight(),
+            Class::Reply { call, .. } => {
+                self.reply_bytes -= entry.weight();
+                self.replies.remove(&call);
+            }
             Class::Request { .. } | Class::Batch { .. } => {
                 sender.request_bytes -= entry.weight();
                 self.request_bytes -= entry.weight();
@@ -197,6 +228,7 @@ impl SendQueue {
         if sender.len == 0 {
             if let Some(rank) = sender.rank {
                 self.ranked.remove(&rank);
+                self.repliers.remove(&rank.age());
             }
             self.senders.remove(&position.sender);
         }
@@ -216,17 +248,25 @@ impl SendQueue {
         let weight = entry.weight() as u64;
         let served = self.served.get(&lane).copied().unwrap_or(0);
         let rank = Rank { lane, due: served + weight, number: position.number };
+        self.set_rank(key, rank);
+    }
 
+    fn set_rank(&mut self, key: LaneKey, rank: Rank) {
         let Some(sender) = self.senders.get_mut(&key.0) else { return };
         if let Some(earlier) = sender.rank.replace(rank) {
             self.ranked.remove(&earlier);
+            self.repliers.remove(&earlier.age());
         }
+
         self.ranked.insert(rank, key);
+        if self.first_entry_of(key).is_some_and(Entry::is_reply) {
+            self.repliers.insert(rank.age(), key);
+        }
     }
 
     /// Returns the envelope that a lane takes next.
     pub(super) fn next_for(&mut self, lane: u8) -> Option<Position> {
-        let (rank, sender) = self.ranked.range(Rank { lane, due: 0, number: 0 }..).next()?;
+        let (&rank, &sender) = self.ranked.range(Rank { lane, due: 0, number: 0 }..).next()?;
         if rank.lane != lane {
             return None;
         }
@@ -234,7 +274,38 @@ impl SendQueue {
         // All requests of a burst are due together. If `served` jumped there, a later small request would wait for them all.
         let served = self.served.entry(lane).or_default();
         *served += rank.due.saturating_sub(*served).div_ceil(self.ranked.len() as u64);
-        self.first_of(*sender)
+
+        let next = self.trade_turn(sender, rank).unwrap_or(sender);
+        self.first_of(next)
+    }
+
+    /// Lets the newest reply trade turns with the one that is due, while callers leave during such a wait. Returns its sender.
+    ///
+    /// In order of arrival, each reply would be sent just as its caller leaves. The trade drops nothing, and no reply passes an
+    /// envelope of its own sender. A reply keeps its turn if it is much smaller, or has clearly outlasted the callers that left.
+    fn trade_turn(&mut self, due_sender: LaneKey, due_rank: Rank) -> Option<LaneKey> {
+        if self.abandoned_wait.is_zero() {
+            return None;
+        }
+
+        let now = Instant::now();
+        let due = self.first_entry_of(due_sender)?;
+        let has_outlasted = now - due.since > 2 * self.abandoned_wait;
+        if !due.is_reply() || has_outlasted || self.is_too_late(due, now) {
+            return None;
+        }
+
+        let lane = due_rank.lane;
+        let (age, &newest) =
+            self.repliers.range(Age { lane, number: Reverse(u64::MAX) }..).next()?;
+        if age.lane != lane || self.first_entry_of(newest)?.weight() > 2 * due.weight() {
+            return None;
+        }
+
+        let newest_rank = self.senders.get(&newest.0)?.rank?;
+        self.set_rank(due_sender, Rank { due: newest_rank.due, ..due_rank });
+        self.set_rank(newest, Rank { due: due_rank.due, ..newest_rank });
+        Some(newest)
     }
 
     /// Records that a request which had to wait has timed out. That is the sign of overload, unless the request was sent and
@@ -258,9 +329,16 @@ impl SendQueue {
         self.tight_reply = if waited > limit / 2 { limit } else { Duration::ZERO };
     }
 
-    /// Records that the peer has declined a reply. If replies leave late, they are expiring on their way.
-    pub(super) fn note_reply_declined(&mut self) {
-        self.missed = self.missed.max(self.tight_reply);
+    /// Records that the peer has declined a reply, and returns its position if it is still queued.
+    pub(super) fn note_reply_declined(&mut self, call: CallRef, now: Instant) -> Option<Position> {
+        let Some(&position) = self.replies.get(&call) else {
+            // If replies leave late, they are expiring on their way.
+            self.missed = self.missed.max(self.tight_reply);
+            return None;
+        };
+
+        self.abandoned_wait = self.abandoned_wait.max(now - self.entry(position)?.since);
+        Some(position)
     }
 
     /// Whether a request or a reply has too little time left to be worth sending.
@@ -304,6 +382,10 @@ impl SendQueue {
     pub(super) fn first_of(&self, key: LaneKey) -> Option<Position> {
         let (first, _) = self.entries.range(Position { sender: key.0, number: 0 }..).next()?;
         if first.sender == key.0 { Some(*first) } else { None }
+    }
+
+    fn first_entry_of(&self, key: LaneKey) -> Option<&Entry> {
+        self.entry(self.first_of(key)?)
     }
 
     pub(super) fn oldest_first(&self) -> Vec<Position> {

@@ -41,6 +41,9 @@ impl Peer {
 
         let header = Header::Reply { call };
         let _ = self.answer(LaneKey::RETURNS, &header, &mut |out| codec::append(&found, out.end()));
+        if let Whereabouts::Running(pid) = &found {
+            node.announce_exit_of(pid);
+        }
     }
 }
 

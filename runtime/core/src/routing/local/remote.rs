@@ -1,8 +1,8 @@
 //! The locator of the local names and the children of other nodes.
 //!
 //! It asks the address's node whenever a router needs an instance, and asks again with a backoff while there is none. So that
-//! node keeps no state for a `Ref`, and an unused `Ref` keeps no session open. A router learns of an exit when its next message
-//! is refused or returned.
+//! node keeps no state for a `Ref`, and an unused `Ref` keeps no session open. That node announces the exit of an instance
+//! that it has named. A router that misses this learns of the exit when its next message is refused or returned.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ use crate::node::names::{NAME_BYTES_MAX, RegisterError};
 use crate::ordered::OrdMap;
 use crate::remote::carrier::LaneKey;
 use crate::remote::lookup::whereis;
+use crate::remote::name_lookups::LocatedExits;
 use crate::remote::on::On;
 use crate::remote::questions::STALL_TIMEOUT;
 use crate::remote::wire::Header;
@@ -36,6 +37,7 @@ const VACANCIES_MAX: usize = 16_384;
 #[derive(Debug)]
 struct RemoteLocator {
     node: Node,
+    exits: Arc<LocatedExits>,
     vacancies: Mutex<OrdMap<String, Answered>>,
 }
 
@@ -53,7 +55,7 @@ impl On {
     /// It follows restarts of the actor and of its node, and connects to the node when it is used. While the name has no actor
     /// or the node cannot be reached, calls wait until their timeout and then fail with `Unavailable`, and casts are queued.
     ///
-    /// A node of release 0.1.5 does not say that it has unregistered the name of a running actor, nor that it supervises a name.
+    /// A node of release 0.1.5 does not say that a name's actor has exited or lost the name, nor that it supervises a name.
     #[must_use]
     pub fn get<A: ?Sized + Referent<Actor: Addressable>>(&self, name: &str) -> Ref<A> {
         let key = NodeAddress { node: self.place.as_str(), child: None, name }.to_string();
@@ -78,7 +80,11 @@ impl Node {
             }
         }
 
-        let locator = || RemoteLocator { node: self.clone(), vacancies: Mutex::default() };
+        let locator = || RemoteLocator {
+            node: self.clone(),
+            exits: LocatedExits::of(self),
+            vacancies: Mutex::default(),
+        };
         self.shared_space(actor, Space::OtherNodes, &mut || Some(Arc::new(locator()))).address(key)
     }
 }
@@ -118,7 +124,9 @@ impl RemoteLocator {
             version = pid.home().names_version();
         }
 
-        // Nothing reports the exit of the instance. `has_started` makes a sender that wants only the pid ask again.
+        version += self.exits.version(&pid);
+
+        // The notice of an exit may be on its way. `has_started` makes a sender that wants only the pid ask again.
         Ok(Location { pid, has_started: false, version, until: None })
     }
 
@@ -188,7 +196,8 @@ impl Locator for RemoteLocator {
 
     fn is_current(&self, _: &str, location: &Location) -> bool {
         let home = location.pid.home();
-        home.is_own() || (home.has_session() && home.names_version() == location.version)
+        let version = home.names_version() + self.exits.version(&location.pid);
+        home.is_own() || (home.has_session() && version == location.version)
     }
 
     fn changed<'a>(&'a self, _: &'a str) -> BoxFuture<'a, ()> {

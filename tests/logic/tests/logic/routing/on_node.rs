@@ -1,7 +1,9 @@
 //! The `Ref`s of local names and of children, used from other nodes.
 
+use serde::{Deserialize, Serialize};
+use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings_fixtures::world::{cluster, mesh, simulate};
+use starlings_fixtures::world::{cluster, mesh, plain, simulate};
 use starlings_fixtures::{DEADLINE, secs, supervise};
 use tokio::time::{Instant, sleep};
 
@@ -74,6 +76,41 @@ fn a_child_is_followed_from_another_node_until_it_is_removed() {
 }
 
 #[test]
+fn the_first_burst_of_calls_after_a_restart_reaches_the_new_instance() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (_, child) = hand_out_child(&a, &b).await;
+        for address in [child, b.on(a.name()).get::<Leaf>("leaf")] {
+            a.kill(&instance_of(&address).await.unwrap());
+            sleep(secs(20)).await;
+
+            let calls: Vec<_> = (0..10).map(|_| address.echo(address.clone()).send()).collect();
+            for call in calls {
+                call.await.unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn a_child_whose_supervisor_is_gone_fails_promptly() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (supervisor, child) = hand_out_child(&a, &b).await;
+        let instance = instance_of(&child).await.unwrap();
+        a.kill(&supervisor);
+        a.monitor(&instance).await;
+
+        let began = Instant::now();
+        for address in [child.clone(), child.bind(&a)] {
+            assert_eq!(instance_of(&address).await.unwrap_err().kind(), "NoProc");
+            assert_eq!(address.poke(), Err(CastError::NoProc));
+        }
+        assert!(began.elapsed() < secs(1));
+    });
+}
+
+#[test]
 fn only_a_name_follows_the_restart_of_its_node() {
     simulate(async |world| {
         let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
@@ -124,5 +161,55 @@ fn all_members_of_a_group_are_called_through_an_interface() {
         let pids: Vec<_> = answers.into_iter().map(|(_, answer)| answer.unwrap()).collect();
         assert_eq!(pids.len(), 2);
         assert_eq!(pids, *groups.members("leaves"));
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Ledger(u32);
+
+#[actor(name = "on_node.ledger", durable = true)]
+impl Ledger {
+    fn init() -> Self {
+        Self(0)
+    }
+
+    #[call]
+    fn pass(&mut self, to: Ref<Self>, argument: Ref<Self>, cx: &mut Cx<Self>) {
+        self.0 += 1;
+        cx.send(&to).receive(argument);
+    }
+
+    #[cast]
+    fn receive(&self, argument: Ref<Self>) {
+        drop(argument);
+    }
+
+    #[call]
+    fn sent_count(&self) -> u32 {
+        self.0
+    }
+}
+
+#[test]
+fn a_durable_send_refuses_the_ref_of_a_local_name_or_a_child() {
+    simulate(async |world| {
+        let database = world.database();
+        let startup =
+            async move |builder: NodeBuilder| plain(builder.store(database.clone())).await;
+        let [a] = world.start(["a"], startup).await.unwrap();
+        supervise(&a, spec::<Ledger>(()).cluster_name("ledger")).await;
+        sleep(secs(1)).await;
+        let ledger = a.names().get::<Ledger>("ledger");
+        let (_child, of_child) = spec::<Ledger>(()).with_ref::<Ledger>(&a);
+
+        for refused in [a.get::<Ledger>("local"), of_child] {
+            let error = ledger.pass(refused.clone(), ledger.clone()).await.unwrap_err();
+            assert!(error.to_string().contains("must have a key or a cluster name"), "{error}");
+            let error = ledger.pass(ledger.clone(), refused).await.unwrap_err();
+            assert!(error.to_string().contains("cannot be stored"), "{error}");
+        }
+
+        ledger.pass(ledger.clone(), ledger.clone()).await.unwrap();
+        assert_eq!(ledger.sent_count().await, Ok(1));
     });
 }

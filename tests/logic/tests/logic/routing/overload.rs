@@ -1,9 +1,9 @@
 //! Closures of `cx.then` at a busy actor, and replies on a busy connection.
 
 use starlings::prelude::*;
-use starlings_fixtures::world::{cluster, simulate};
+use starlings_fixtures::world::{cluster, mesh, simulate};
 use starlings_fixtures::{DEADLINE, alone, ms, secs};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 struct Busy;
 
@@ -97,6 +97,89 @@ fn replies_arrive_at_the_rate_of_an_overloaded_connection() {
         }
         assert!(2 * answered >= asked, "{answered} of {asked} calls were answered");
         assert!(b.problems().iter().any(|problem| problem.kind == "ReplyTooLate"));
+    });
+}
+
+#[test]
+fn callers_that_drop_their_calls_are_answered_at_the_rate_of_the_connection() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let mut actors = Vec::new();
+        for _ in 0..50 {
+            actors.push(a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any()));
+        }
+
+        // The connection carries about 2.5 MiB/s. The callers want 4 MiB/s.
+        world.delay(&a, &b, ms(100)..=ms(100));
+        let mut calls = Vec::new();
+        for busy in actors.iter().cycle().take(20 * 16) {
+            let call = busy.download(256 << 10).timeout(secs(60));
+            calls.push(a.task(async move { timeout(secs(3), call).await }));
+            sleep(secs(1) / 16).await;
+        }
+
+        let late = calls.split_off(10 * 16);
+        let (asked, mut answered) = (late.len(), 0);
+        for call in late {
+            if let Ok(reply) = call.await.unwrap() {
+                reply.unwrap();
+                answered += 1;
+            }
+        }
+        assert!(2 * answered >= asked, "{answered} of {asked} calls were answered");
+    });
+}
+
+#[remote(name = "overload.render")]
+fn render(bytes: usize) -> String {
+    "x".repeat(bytes)
+}
+
+#[test]
+fn outputs_of_functions_arrive_at_the_rate_of_an_overloaded_connection() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder.function(render)).await;
+        world.delay(&a, &b, ms(100)..=ms(100));
+        let mut runs = Vec::new();
+        for _ in 0..20 * 16 {
+            let run = a.on(b.name()).run(render, 256 << 10).timeout(secs(3));
+            runs.push(a.task(run.into_future()));
+            sleep(secs(1) / 16).await;
+        }
+
+        let late = runs.split_off(10 * 16);
+        let (asked, mut answered) = (late.len(), 0);
+        for run in late {
+            answered += usize::from(run.await.unwrap().is_ok());
+        }
+        assert!(2 * answered >= asked, "{answered} of {asked} calls were answered");
+    });
+}
+
+#[test]
+fn a_dropped_call_frees_the_connection_and_costs_no_other_caller_its_reply() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let busy = a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any());
+        world.delay(&a, &b, ms(100)..=ms(100));
+
+        // All replies would take 12 s, and those that are still awaited take 3 s.
+        let mut awaited = Vec::new();
+        for number in 0..120 {
+            let call = busy.download(256 << 10).timeout(secs(60));
+            if number % 4 == 0 {
+                awaited.push(call.send());
+            } else {
+                a.task(async move { timeout(ms(300), call).await });
+            }
+            sleep(ms(1)).await;
+        }
+
+        let began = Instant::now();
+        for call in awaited {
+            call.await.unwrap();
+        }
+        assert!(began.elapsed() < secs(6), "the replies took {:?}", began.elapsed());
     });
 }
 

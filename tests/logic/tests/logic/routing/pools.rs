@@ -218,6 +218,54 @@ async fn least_busy_avoids_members_that_other_senders_keep_busy() {
     }
 }
 
+#[test]
+fn least_busy_shares_a_burst_of_casts_between_local_and_remote_members() {
+    for (local_len, remote_len) in [(6, 2), (60, 20)] {
+        simulate(async |world| {
+            let [a, b] = cluster(&world, ["a", "b"]).await;
+            let (local_log, remote_log) = (Log::default(), Log::default());
+            for _ in 0..local_len {
+                join(&a, &a, &local_log).await;
+            }
+            for _ in 0..remote_len {
+                join(&b, &a, &remote_log).await;
+            }
+
+            let pool = pool(&a, Pick::LeastBusy);
+            for _ in 0..4 * (local_len + remote_len) {
+                pool.note(0).unwrap();
+            }
+            sleep(secs(1)).await;
+            assert_eq!(local_log.lock().len(), 4 * local_len);
+            assert_eq!(remote_log.lock().len(), 4 * remote_len);
+        });
+    }
+}
+
+#[test]
+fn a_pool_whose_members_all_hang_fails_each_call_by_its_deadline() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let log = Log::default();
+        for node in [&a, &b] {
+            join(node, &a, &log).await.stall(3600).unwrap();
+        }
+
+        let pool = pool(&a, Pick::LeastBusy);
+        let began = Instant::now();
+        let calls: Vec<_> = (0..200).map(|_| pool.record(0).timeout(secs(2)).send()).collect();
+        for call in calls {
+            let kind = call.await.unwrap_err().kind();
+            assert!(matches!(kind, "Timeout" | "Overloaded"), "{kind}");
+        }
+        assert!(began.elapsed() < secs(3));
+
+        let free = join(&a, &a, &log).await;
+        assert_eq!(pool.record(1).await.as_ref(), Ok(free.any()));
+        assert_eq!(*log.lock(), [1]);
+    });
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_large_pool_finds_its_only_member_with_room() {
     let (node, log) = (alone().await, Log::default());
