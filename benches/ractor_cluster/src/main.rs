@@ -135,11 +135,7 @@ impl Actors for Sinks {
     }
 }
 
-async fn latency(
-    called: ActorRef<SinkMessage>,
-    server: u32,
-    count: u64,
-) -> child::Result<Figure> {
+async fn latency(called: ActorRef<SinkMessage>, server: u32, count: u64) -> child::Result<Figure> {
     put(&called, payload(SMALL_BYTES))?;
     let bulk = find_sink(BULK_SINKS).await?;
     let payload = payload(BULK_BYTES);

@@ -94,7 +94,8 @@ pub fn names(bytes: &[u8]) {
 /// A node that has declared a kind while it was alone.
 pub(crate) fn declared(node: &str) -> keyed::State {
     let (mut state, kind) = (keyed::State::new(home(node)), Key::new("carts").expect("a key"));
-    let (shape, host) = (Shape { slots: 4, actor: "cart".to_owned(), has_residents: false }, home(node).sibling(1));
+    let (shape, host) =
+        (Shape { slots: 4, actor: "cart".to_owned(), has_residents: false }, home(node).sibling(1));
     state
         .declare(Duration::ZERO, (&kind, shape), &host, false, &mut Vec::new())
         .expect("it is the first");

@@ -76,7 +76,11 @@ pub async fn call(sink: &ActorRef<SinkMessage>, server: u32, count: u64) -> chil
     Ok(figure)
 }
 
-pub async fn call_64(sink: &ActorRef<SinkMessage>, server: u32, count: u64) -> child::Result<Figure> {
+pub async fn call_64(
+    sink: &ActorRef<SinkMessage>,
+    server: u32,
+    count: u64,
+) -> child::Result<Figure> {
     let payload = payload(SMALL_BYTES);
     put(sink, payload.clone())?;
     let meter = Meter::start(server)?;
