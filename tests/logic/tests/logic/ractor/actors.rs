@@ -87,6 +87,7 @@ pub(super) struct TillState {
     screens: Vec<ActorRef<ScreenMsg>>,
 }
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Actor for Till {
     type Msg = TillMsg;
     type State = TillState;
@@ -185,6 +186,7 @@ pub(super) enum ScreenMsg {
     Seen(RpcReplyPort<Vec<String>>),
 }
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Actor for Screen {
     type Msg = ScreenMsg;
     type State = Vec<String>;
@@ -233,6 +235,7 @@ pub(super) enum WideScreenMsg {
     Seen(RpcReplyPort<Vec<String>>),
 }
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Actor for WideScreen {
     type Msg = WideScreenMsg;
     type State = Vec<String>;
@@ -265,6 +268,7 @@ pub(super) struct Request {
     pub(super) reply: ActorRef<ScreenMsg>,
 }
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Actor for Echo {
     type Msg = Request;
     type State = ();
@@ -289,6 +293,7 @@ type Queue = factory::queues::DefaultQueue<(), Parcel>;
 type Packers = factory::Factory<(), Parcel, (), Packer, Routing, Queue>;
 type PackersMsg = factory::FactoryMessage<(), Parcel>;
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Worker for Packer {
     type Key = ();
     type Message = Parcel;
