@@ -23,6 +23,9 @@ const PERIOD: Duration = ms(100);
 /// A drain holds timers for 1 s, and a held timer is tried again 100 ms later.
 const GAP_MAX: Duration = ms(1200).saturating_add(PERIOD);
 
+/// A broadcast that is still on its way when the bystander leaves its group is not delivered.
+const FLIGHT_TIME: Duration = ms(10);
+
 /// What has happened to the bystander.
 #[derive(Default)]
 pub(super) struct Record {
@@ -146,7 +149,8 @@ impl Record {
             complaints.push(format!("a call to the bystander failed: {call:?}"));
         }
 
-        let due_count = self.broadcasts_sent_at.partition_point(|at| *at < serves_until);
+        let is_due = |sent_at: &Instant| *sent_at + FLIGHT_TIME < serves_until;
+        let due_count = self.broadcasts_sent_at.partition_point(is_due);
         let missed_count = (0..due_count).filter(|number| !self.heard.contains(number)).count();
         if missed_count > 0 {
             complaints
