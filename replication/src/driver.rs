@@ -159,6 +159,12 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.started.elapsed()
     }
 
+    /// An instant on the machine's clock.
+    #[must_use]
+    pub fn time_of(&self, instant: Instant) -> Duration {
+        instant.saturating_duration_since(self.started)
+    }
+
     /// Checks that the service is running.
     ///
     /// # Errors
