@@ -58,9 +58,11 @@ pub const UNCONFIRMED_SOFT: usize = 1 << 19;
 /// accepted below this limit, as much again remains below the hard limit for replies, which cannot be refused.
 pub const BULK_BYTES_SOFT: usize = MESSAGE_BYTES_MAX / 2;
 
-/// Requests wait outside of the lane, where they can still be withdrawn, once it holds this many bytes of them. Each counts
-/// with at most a quarter of this, so that a very long one does not hold up all others.
-const REQUEST_BYTES_SOFT: usize = 4 << 20;
+/// Requests and replies wait outside of the lane, where they can still be withdrawn, once it holds this many bytes of them.
+/// Each counts with at most a quarter of this, so that a very long one does not hold up all others.
+///
+/// On an overloaded connection, every call waits for these bytes, so they are no more than the two batches of a user lane.
+const REQUEST_BYTES_SOFT: usize = 1 << 20;
 
 /// The maximum number of message bytes in one frame, after which another message is served. Sending them takes half
 /// a millisecond at 1 Gbit/s.

@@ -8,7 +8,7 @@
 //! socket buffer it could not. Requests and casts have separate shares of a lane, because whichever kind waits would
 //! otherwise keep the lane full. Under overload, old requests are refused, or each would be sent too late for its answer.
 //! A reply waits in the same way, and an old one is dropped, or the connection would carry only replies that nobody awaits.
-//! Callers that drop their calls have no known deadline. Their replies are withdrawn, and the newest of the others go first.
+//! Callers that drop their calls have no known deadline. Their envelopes are withdrawn, and the newest of the others go first.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -57,8 +57,8 @@ pub(super) struct SendQueue {
     senders: OrdMap<u64, Sender>,
     /// The senders whose first envelope waits for a busy lane.
     ranked: OrdMap<Rank, LaneKey>,
-    /// Those of them whose first envelope was a reply when they were ranked.
-    repliers: OrdMap<Age, LaneKey>,
+    /// The same senders, newest first.
+    by_age: OrdMap<Age, LaneKey>,
     /// For each lane, about how many bytes each waiting sender has had.
     served: OrdMap<u8, u64>,
     /// How many entries were added since the queue was last empty. It numbers them.
@@ -72,7 +72,7 @@ pub(super) struct SendQueue {
     missed: Duration,
     /// The time limit of the latest reply that was sent, if it had waited for more than half of that.
     tight_reply: Duration,
-    /// The longest that a reply had waited when its caller left, since the queue was last empty.
+    /// The longest that a request or a reply had waited when its caller left, since the queue was last empty.
     abandoned_wait: Duration,
     /// How long the latest request that was sent had waited.
     pub(super) latest_wait: Duration,
@@ -138,10 +138,6 @@ impl Entry {
             Class::Reply { deadline, .. } => Some(deadline.saturating_duration_since(self.since)),
             Class::Cast | Class::Forced | Class::Batch { .. } => None,
         }
-    }
-
-    const fn is_reply(&self) -> bool {
-        matches!(self.options.class, Class::Reply { .. })
     }
 
     /// The bytes that count against the limit of the entry's class.
@@ -228,7 +224,7 @@ impl SendQueue {
         if sender.len == 0 {
             if let Some(rank) = sender.rank {
                 self.ranked.remove(&rank);
-                self.repliers.remove(&rank.age());
+                self.by_age.remove(&rank.age());
             }
             self.senders.remove(&position.sender);
         }
@@ -255,13 +251,11 @@ impl SendQueue {
         let Some(sender) = self.senders.get_mut(&key.0) else { return };
         if let Some(earlier) = sender.rank.replace(rank) {
             self.ranked.remove(&earlier);
-            self.repliers.remove(&earlier.age());
+            self.by_age.remove(&earlier.age());
         }
 
         self.ranked.insert(rank, key);
-        if self.first_entry_of(key).is_some_and(Entry::is_reply) {
-            self.repliers.insert(rank.age(), key);
-        }
+        self.by_age.insert(rank.age(), key);
     }
 
     /// Returns the envelope that a lane takes next.
@@ -279,10 +273,10 @@ impl SendQueue {
         self.first_of(next)
     }
 
-    /// Lets the newest reply trade turns with the one that is due, while callers leave during such a wait. Returns its sender.
+    /// Lets the newest envelope trade turns with the one that is due, while callers leave during such a wait. Returns its sender.
     ///
-    /// In order of arrival, each reply would be sent just as its caller leaves. The trade drops nothing, and no reply passes an
-    /// envelope of its own sender. A reply keeps its turn if it is much smaller, or has clearly outlasted the callers that left.
+    /// In order of arrival, each would be sent just as its caller leaves. The trade drops nothing, and no envelope passes another
+    /// of its own sender. An envelope keeps its turn if it is much smaller, or has clearly outlasted the callers that left.
     fn trade_turn(&mut self, due_sender: LaneKey, due_rank: Rank) -> Option<LaneKey> {
         if self.abandoned_wait.is_zero() {
             return None;
@@ -291,13 +285,12 @@ impl SendQueue {
         let now = Instant::now();
         let due = self.first_entry_of(due_sender)?;
         let has_outlasted = now - due.since > 2 * self.abandoned_wait;
-        if !due.is_reply() || has_outlasted || self.is_too_late(due, now) {
+        if has_outlasted || self.is_too_late(due, now) {
             return None;
         }
 
         let lane = due_rank.lane;
-        let (age, &newest) =
-            self.repliers.range(Age { lane, number: Reverse(u64::MAX) }..).next()?;
+        let (age, &newest) = self.by_age.range(Age { lane, number: Reverse(u64::MAX) }..).next()?;
         if age.lane != lane || self.first_entry_of(newest)?.weight() > 2 * due.weight() {
             return None;
         }
@@ -337,8 +330,15 @@ impl SendQueue {
             return None;
         };
 
-        self.abandoned_wait = self.abandoned_wait.max(now - self.entry(position)?.since);
+        self.note_abandoned(position, now);
         Some(position)
+    }
+
+    /// Records that the caller of a queued request or reply has left.
+    pub(super) fn note_abandoned(&mut self, position: Position, now: Instant) {
+        if let Some(entry) = self.entry(position) {
+            self.abandoned_wait = self.abandoned_wait.max(now - entry.since);
+        }
     }
 
     /// Whether a request or a reply has too little time left to be worth sending.

@@ -32,6 +32,9 @@ impl Busy {
     }
 
     #[call]
+    fn upload(&self, _file: String) {}
+
+    #[call]
     fn download(&self, bytes: usize) -> String {
         "x".repeat(bytes)
     }
@@ -101,8 +104,27 @@ fn replies_arrive_at_the_rate_of_an_overloaded_connection() {
 }
 
 #[test]
-fn callers_that_drop_their_calls_are_answered_at_the_rate_of_the_connection() {
-    simulate(async |world| {
+fn callers_that_drop_their_downloads_are_answered_at_the_rate_of_the_connection() {
+    overload_with(|busy| async move {
+        timeout(ms(1500), busy.download(256 << 10)).await.map(Result::unwrap).is_ok()
+    });
+}
+
+#[test]
+fn callers_that_drop_their_uploads_are_answered_at_the_rate_of_the_connection() {
+    overload_with(|busy| async move {
+        timeout(ms(1500), busy.upload("x".repeat(256 << 10))).await.map(Result::unwrap).is_ok()
+    });
+}
+
+#[test]
+fn calls_with_a_short_timeout_are_answered_at_the_rate_of_the_connection() {
+    overload_with(|busy| async move { busy.download(256 << 10).timeout(secs(2)).await.is_ok() });
+}
+
+/// Makes more calls of 256 KiB than a connection carries, and expects half of them to succeed.
+fn overload_with<F: Future<Output = bool> + Send + 'static>(call: fn(Pid<Busy>) -> F) {
+    simulate(async move |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let mut actors = Vec::new();
         for _ in 0..50 {
@@ -113,18 +135,14 @@ fn callers_that_drop_their_calls_are_answered_at_the_rate_of_the_connection() {
         world.delay(&a, &b, ms(100)..=ms(100));
         let mut calls = Vec::new();
         for busy in actors.iter().cycle().take(20 * 16) {
-            let call = busy.download(256 << 10).timeout(secs(60));
-            calls.push(a.task(async move { timeout(secs(3), call).await }));
+            calls.push(a.task(call(busy.clone())));
             sleep(secs(1) / 16).await;
         }
 
         let late = calls.split_off(10 * 16);
         let (asked, mut answered) = (late.len(), 0);
         for call in late {
-            if let Ok(reply) = call.await.unwrap() {
-                reply.unwrap();
-                answered += 1;
-            }
+            answered += usize::from(call.await.unwrap());
         }
         assert!(2 * answered >= asked, "{answered} of {asked} calls were answered");
     });
