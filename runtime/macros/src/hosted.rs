@@ -104,7 +104,7 @@ fn method(host: &Host, variant: &Variant) -> TokenStream {
                 let address = address_type(host, ty);
                 parameters.push(quote!(#name: #address));
                 conversions.push(quote! {
-                    let #name = #rt::interop::received::<#ty>(&__starlings_cx.node().clone(), #name).await?;
+                    let #name = self.0.received::<#ty>(#name).await?;
                 });
             }
             Role::Port(ty) => parameters.push(quote!(__starlings_reply: #rt::Reply<#ty>)),

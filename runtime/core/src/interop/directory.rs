@@ -1,6 +1,6 @@
 //! Translates between a node's `ActorRef`s and addresses, so that an `ActorRef` in a message can travel as a `Ref`.
 //!
-//! An address has one `ActorRef` on each node, so ractor code can compare those that it receives.
+//! An address has one relay on each node, so ractor code can compare those that it receives.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -20,7 +20,6 @@ pub(super) struct Directory<A: Referable, M>(Mutex<Entries<A, M>>);
 
 struct Entries<A: Referable, M> {
     addresses: HashMap<ActorId, Ref<A>>,
-    guests: HashMap<Ref<A>, ActorRef<M>>,
     relays: HashMap<Ref<A>, KnownRelay<M>>,
     /// The oldest comes first.
     exited: VecDeque<ActorId>,
@@ -55,7 +54,6 @@ impl<A: Referable, M: Message> Directory<A, M> {
         node.extension(|| {
             Self(Mutex::new(Entries {
                 addresses: HashMap::new(),
-                guests: HashMap::new(),
                 relays: HashMap::new(),
                 exited: VecDeque::new(),
             }))
@@ -66,20 +64,12 @@ impl<A: Referable, M: Message> Directory<A, M> {
         self.0.lock().addresses.get(&actor.get_id()).cloned()
     }
 
-    pub(super) fn guest_at(&self, address: &Ref<A>) -> Option<ActorRef<M>> {
-        self.0.lock().guests.get(address).cloned()
-    }
-
     pub(super) fn relay_to(&self, address: &Ref<A>) -> Option<ActorRef<M>> {
         self.0.lock().relay_to(address)
     }
 
     pub(super) fn add_guest(self: Arc<Self>, address: Ref<A>, actor: &ActorRef<M>) -> Entry {
-        let mut entries = self.0.lock();
-        entries.addresses.insert(actor.get_id(), address.clone());
-        entries.guests.insert(address, actor.clone());
-        drop(entries);
-
+        self.0.lock().addresses.insert(actor.get_id(), address);
         Entry { directory: self, id: actor.get_id(), is_remembered: true }
     }
 
@@ -136,9 +126,6 @@ impl<A: Referable, M: Message> Entries<A, M> {
 
     fn remove(&mut self, id: ActorId) {
         let Some(address) = self.addresses.remove(&id) else { return };
-        if self.guests.get(&address).is_some_and(|guest| guest.get_id() == id) {
-            self.guests.remove(&address);
-        }
         if self.relays.get(&address).is_some_and(|relay| relay.actor.get_id() == id) {
             self.relays.remove(&address);
         }

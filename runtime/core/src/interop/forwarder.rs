@@ -15,6 +15,7 @@ use crate::actor::Actor;
 use crate::diagnostics::dead_letters::{DeadLetterReason, Recipient};
 use crate::error::CastError;
 use crate::node::Node;
+use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::routing::ref_call::PendingRefCall;
 use crate::routing::reference::{Ref, Referable};
@@ -118,8 +119,23 @@ impl<A: Referable> Forwarder<A> {
         };
 
         match self.to.target().fixed_pid::<A>() {
-            Some(pid) => first(async { self.node.monitor(pid).await.reason }, shut_down).await,
+            Some(pid) => first(self.until_gone(pid), shut_down).await,
             None => shut_down.await,
+        }
+    }
+
+    /// Waits until a pid has exited, or its node cannot be reached. A relay cannot be revived, so it outlasts a reset.
+    async fn until_gone(&self, pid: &AnyPid) -> ExitReason {
+        loop {
+            let reason = self.node.monitor(pid).await.reason;
+            if reason != ExitReason::NoConnection || pid.is_local() {
+                return reason;
+            }
+
+            let peer = self.node.reach(pid.node()).await;
+            if !peer.is_ok_and(|peer| peer.instance() == pid.instance()) {
+                return reason;
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A ractor actor as a field of an ordinary actor, which gives it one message at a time.
 
+use std::any::Any;
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 use super::directory::Directory;
 use super::keeper::{Keeper, KeeperGuard};
 use super::progress::{Given, Progress};
+use super::relay::{Protocol, actor_ref};
 use super::watched::{Arguments, Register, Watched};
 use super::work::until_quiet;
 use crate::actor::cell::ActorRecord;
@@ -20,7 +22,7 @@ use crate::actor::context::Cx;
 use crate::actor::{Actor, Result};
 use crate::call::reply::Reply;
 use crate::diagnostics::problems::Loss;
-use crate::error::CallError;
+use crate::error::{CallError, SpawnError};
 use crate::node::Node;
 use crate::node::progress::schedule::SHUTDOWN_GRACE;
 use crate::proto::retry::POLL_INTERVAL;
@@ -174,6 +176,23 @@ impl<M: Message> Guest<M> {
         }
     }
 
+    /// Returns the `ActorRef` for an address that has arrived in a message: `myself` if it is the host's own pid, and otherwise the
+    /// result of [`actor_ref`], even on the same node. See [`Relay::address_of`](super::Relay::address_of).
+    ///
+    /// # Errors
+    /// [`SpawnError::ShuttingDown`] if the node has shut down.
+    pub async fn received<N: Protocol>(
+        &self,
+        address: Ref<N::Host>,
+    ) -> Result<ActorRef<N>, SpawnError> {
+        if address.target().fixed_pid::<N::Host>() == Some(self.host.core().pid())
+            && let Some(myself) = (&self.actor as &dyn Any).downcast_ref::<ActorRef<N>>()
+        {
+            return Ok(myself.clone());
+        }
+        actor_ref(&self.node, None, address).await
+    }
+
     /// The ractor actor's own address. Its messages bypass the host's mailbox.
     #[must_use]
     pub fn actor(&self) -> &ActorRef<M> {
@@ -217,10 +236,6 @@ impl<M: Message> Guest<M> {
 
     pub(super) fn is_host_drained(&self) -> bool {
         self.host.mailbox().is_drained()
-    }
-
-    pub(super) fn is_host_stopping(&self) -> bool {
-        self.host.mailbox().is_stopping()
     }
 
     /// If this takes too long, whoever is stopping the host kills it.

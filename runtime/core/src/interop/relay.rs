@@ -61,13 +61,15 @@ struct Inlet<M: Protocol>(Relay<M>);
 /// - **A cast** never waits, so the backlog for a slow actor grows on this node without a limit, as it does in ractor. A large
 ///   one is reported as the problem `RactorBacklog`. For backpressure, use `waiting()` on the `Ref` instead. A cast that
 ///   cannot be sent becomes a [dead letter](Node::dead_letters).
-/// - **A call** waits behind the earlier casts, and then up to 10 s for an instance. If it fails, ractor reports a dropped port,
+/// - **A call** waits behind the earlier casts, and then up to 10 s for an instance. If that exits before it begins the call, the
+///   next one gets it, possibly after later messages. If the call fails, ractor reports a dropped port,
 ///   and the node's report `problems` has the cause. A call whose caller has given up may be skipped.
-/// - **The `ActorRef` of a pid** exits when that pid exits or its node is lost. A ractor supervisor that it is linked to gets
+/// - **The `ActorRef` of a pid** exits when that pid exits, or when its node is lost and a new connection fails. A ractor supervisor that it is linked to gets
 ///   `ActorFailed` with the reason, or `ActorTerminated` if the actor has stopped without a failure.
 ///
 /// The result is a local ractor actor, a *relay*. Without a `name`, all calls for one address return the same relay. It runs
-/// until it is stopped or the node has shut down, even if it is dropped. Stopping it does not stop the hosted actor.
+/// until it is stopped or the node has shut down, even if it is dropped. Stopping it does not stop the hosted actor, but
+/// ends the relay for all its users. Prefer ractor's `drain` to its `stop`, which discards the latest casts without a count.
 ///
 /// # Errors
 /// [`SpawnError::NameTaken`] if ractor's registry already has the name, and [`SpawnError::ShuttingDown`] if the node has shut
@@ -114,22 +116,6 @@ pub async fn actor_ref<M: Protocol>(
     Ok(actor)
 }
 
-/// Returns the `ActorRef` for an address that has arrived in a message. On the actor's own node, that is its `myself`.
-///
-/// A host of your own needs this only for a message that holds an `ActorRef`: see [`Relay::address_of`].
-///
-/// # Errors
-/// [`SpawnError::ShuttingDown`] if the node has shut down.
-pub async fn received<M: Protocol>(
-    node: &Node,
-    address: Ref<M::Host>,
-) -> Result<ActorRef<M>, SpawnError> {
-    match Directory::<M::Host, M>::of(node).guest_at(&address) {
-        Some(guest) => Ok(guest),
-        None => actor_ref(node, None, address).await,
-    }
-}
-
 impl<M: Protocol> Relay<M> {
     /// Queues a cast for the host.
     pub fn cast(&self, message: <M::Host as Actor>::Message) {
@@ -150,7 +136,8 @@ impl<M: Protocol> Relay<M> {
         })));
     }
 
-    /// Returns the address under which an `ActorRef` in a message travels. The host converts it back with [`received`].
+    /// Returns the address under which an `ActorRef` in a message travels. The host converts it back with
+    /// [`Guest::received`](super::Guest::received).
     ///
     /// # Errors
     /// `BadMessage` unless the `ActorRef` is that of a hosted actor on this node, or comes from [`actor_ref`] or a message.
@@ -159,7 +146,7 @@ impl<M: Protocol> Relay<M> {
         directory.address_of(actor).ok_or_else(|| {
             CastError::BadMessage(format!(
                 "start the actor as `{}` instead of with ractor's `spawn`, or mark the variant `#[local]`: the message holds an \
-                 `ActorRef` that is not that of a hosted actor",
+                 `ActorRef` that is not that of a hosted actor, or whose actor has been gone for long",
                 type_name::<N::Host>()
             ))
         })

@@ -17,7 +17,8 @@ pub(super) struct RetryableCalls(Mutex<OrdMap<u64, u64>>);
 
 /// Lists a call in [`RetryableCalls`] until it ends, or its sender sends another message.
 pub(super) struct SentCall {
-    latest: Arc<RetryableCalls>,
+    /// `None` if later messages do not keep the call from being repeated.
+    latest: Option<Arc<RetryableCalls>>,
     /// The lane of the sender, whose later messages must stay behind the call.
     pub(super) lane: LaneKey,
     number: u64,
@@ -31,7 +32,7 @@ impl Router {
         let number = self.context.node.next_ref();
 
         latest.0.lock().insert(lane.0, number);
-        SentCall { latest, lane, number }
+        SentCall { latest: Some(latest), lane, number }
     }
 
     /// Unlists the current sender's call, because a cast or an awaited call follows it. Call this before the route is locked
@@ -52,14 +53,22 @@ impl RetryableCalls {
 }
 
 impl SentCall {
+    /// For a task that sends the messages of many senders, so that its later ones say nothing about the sender of this call.
+    #[cfg(feature = "ractor")]
+    pub(super) fn relayed() -> Self {
+        Self { latest: None, lane: LaneKey::of_sender(), number: 0 }
+    }
+
     pub(super) fn is_latest(&self) -> bool {
-        self.latest.0.lock().get(&self.lane.0) == Some(&self.number)
+        let Some(latest) = &self.latest else { return true };
+        latest.0.lock().get(&self.lane.0) == Some(&self.number)
     }
 }
 
 impl Drop for SentCall {
     fn drop(&mut self) {
-        let mut latest = self.latest.0.lock();
+        let Some(latest) = &self.latest else { return };
+        let mut latest = latest.0.lock();
         if latest.get(&self.lane.0) == Some(&self.number) {
             latest.remove(&self.lane.0);
         }

@@ -8,9 +8,11 @@ use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::proto::retry::POLL_INTERVAL;
 use crate::remote::backpressure::ReceiverKey;
 use crate::routing::router::{Instance, Mode};
+use crate::routing::sent_calls::SentCall;
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// Waits until the call can follow the earlier casts, and sends it without a deadline. A full mailbox does not refuse it.
+    /// If an instance exits before it begins the call, the next one gets it, whatever has been sent meanwhile.
     pub(crate) async fn send_with_backpressure(mut self) -> PendingRefCall<R> {
         let Ok(router) = self.target.router(ActorType::of::<A>()) else { return self.send() };
 
@@ -40,6 +42,6 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         }
 
         self.target = self.target.without_deadline();
-        self.send()
+        self.send_as(|_| SentCall::relayed())
     }
 }

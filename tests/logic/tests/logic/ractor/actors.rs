@@ -72,6 +72,8 @@ pub(super) enum TillMsg {
     Drain,
     /// Casts to itself for ever.
     Loop,
+    /// Passes the count to the partner, who passes it back.
+    Rally(u8, ActorRef<Self>),
     Subscribe(ActorRef<ScreenMsg>),
     /// Answers whether the address is its own.
     IsSelf(ActorRef<Self>, RpcReplyPort<bool>),
@@ -135,7 +137,11 @@ impl Actor for Till {
                 sleep(WORK_TIME).await;
                 myself.cast(TillMsg::Booked(Arc::default()))?;
             }
-            TillMsg::Booked(_) | TillMsg::Countdown(0) => note_work(),
+            TillMsg::Booked(_) | TillMsg::Countdown(0) | TillMsg::Rally(0, _) => note_work(),
+            TillMsg::Rally(left, partner) => {
+                sleep(WORK_TIME).await;
+                partner.cast(TillMsg::Rally(left - 1, myself))?;
+            }
             TillMsg::Countdown(left) => {
                 sleep(WORK_TIME).await;
                 myself.cast(TillMsg::Countdown(left - 1))?;

@@ -33,6 +33,21 @@ fn myself_works_on_another_node_and_stays_equal_to_itself() {
 }
 
 #[test]
+fn a_subscription_outlasts_a_reset_of_the_connection() {
+    on_two_nodes(async |world, a, b| {
+        let (till, _) = far_till(&a, &b).await?;
+        let screen = a.spawn::<HostedScreen>(String::new()).await?;
+        till.subscribe(Ref::to(&screen))?;
+        till.total().await?;
+
+        world.reset(&a, &b);
+        tokio::time::sleep(MINUTE).await;
+        till.add(4)?;
+        Ok(until(MINUTE, async || screen.seen().await.unwrap() == ["4"]).await?)
+    });
+}
+
+#[test]
 fn the_address_of_a_singleton_travels_in_a_struct() {
     on_two_nodes(async |_, a, b| {
         let child = spec::<HostedScreen>(String::new()).cluster_name("screen");
@@ -50,9 +65,9 @@ fn the_address_of_a_singleton_travels_in_a_struct() {
 fn a_message_with_an_actor_that_has_exited_is_still_delivered() {
     on_two_nodes(async |_, a, b| {
         let pid = a.spawn::<HostedScreen>(String::new()).await?;
-        let screen: ActorRef<ScreenMsg> = starlings::interop::received(&a, Ref::to(&pid)).await?;
-        screen.stop_and_wait(None, None).await?;
-        a.monitor(&pid).await;
+        let screen: ActorRef<ScreenMsg> = actor_ref(&a, None, Ref::to(&pid)).await?;
+        a.kill(&pid);
+        screen.wait(None).await?;
 
         let echo = a.on(b.name()).spawn::<HostedEcho>(()).await?;
         let echo: ActorRef<Request> = actor_ref(&a, None, Ref::to(echo)).await?;

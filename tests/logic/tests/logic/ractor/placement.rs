@@ -116,6 +116,19 @@ fn a_singleton_that_stops_itself_leaves_its_backlog_to_the_next_instance() {
 }
 
 #[test]
+fn the_queued_calls_of_many_callers_outlast_a_crash() {
+    on_two_nodes(async |_, a, b| {
+        let till = singleton(&a, &b).await?;
+        cast!(till, TillMsg::Work)?;
+        cast!(till, TillMsg::Fail)?;
+
+        let calls = (0..50).map(|_| async { call!(till, TillMsg::Total) });
+        futures_util::future::try_join_all(calls).await?;
+        Ok(())
+    });
+}
+
+#[test]
 fn a_singleton_fails_over() {
     on_two_nodes(async |world, a, b| {
         let till = singleton(&a, &b).await?;

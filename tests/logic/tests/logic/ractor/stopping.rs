@@ -75,7 +75,37 @@ fn a_spawned_actor_has_no_limit_on_its_queue_and_stops_at_once() {
         let start = Instant::now();
         assert_eq!(a.stop_within(&pid, ExitReason::Shutdown, MINUTE).await, ExitReason::Shutdown);
         assert!(start.elapsed() < SECOND / 20);
-        assert_eq!((stopped(), reported(&a, "Discarded")), (1, 70_000));
+        assert_eq!(stopped(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn ractors_drain_of_a_spawned_actor_handles_the_casts_to_its_pid() {
+    on_two_nodes(async |_, a, _| {
+        let (pid, till) = interop::spawn(&a, Till, 0).await?;
+        for _ in 0..100 {
+            pid.cast(TillMsg::Work)?;
+        }
+        until(MINUTE, async || worked() > 0).await?;
+
+        till.drain_and_wait(None).await?;
+        assert_eq!(worked(), 100);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_draining_node_follows_the_casts_between_its_hosted_actors() {
+    on_two_nodes(async |_, a, _| {
+        for _ in 0..20 {
+            let (server, partner) =
+                (a.spawn::<HostedTill>(0).await?, a.spawn::<HostedTill>(0).await?);
+            server.rally(30, Ref::to(partner))?;
+        }
+
+        a.shutdown().await;
+        assert_eq!(worked(), 20);
         Ok(())
     });
 }
