@@ -243,6 +243,24 @@ fn least_busy_shares_a_burst_of_casts_between_local_and_remote_members() {
 }
 
 #[test]
+fn least_busy_casts_past_the_only_remote_member_while_it_owes_a_reply() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (local_log, remote_log) = (Log::default(), Log::default());
+        join(&b, &a, &remote_log).await;
+        let pool = pool(&a, Pick::LeastBusy);
+        let _parked = pool.park().timeout(DEADLINE).send();
+        join(&a, &a, &local_log).await;
+
+        for number in 0..10 {
+            pool.note(number).unwrap();
+            sleep(ms(10)).await;
+        }
+        assert_eq!(local_log.lock().len(), 10);
+    });
+}
+
+#[test]
 fn a_pool_whose_members_all_hang_fails_each_call_by_its_deadline() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
