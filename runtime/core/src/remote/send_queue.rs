@@ -48,6 +48,10 @@ pub(super) const FORCED_BYTES_MAX: usize = 32 << 20;
 /// Under overload, a request is sent only if its remaining time is this many times as long as its wait so far.
 const TIME_LEFT_FACTOR: u32 = 3;
 
+/// How many envelopes leave newest first after a caller has left. Under overload, the next caller leaves sooner than that. A single
+/// caller delays the others by no more than this many.
+const PASSES_MAX: u32 = 8;
+
 #[derive(Default)]
 pub(super) struct SendQueue {
     entries: OrdMap<Position, Entry>,
@@ -74,8 +78,10 @@ pub(super) struct SendQueue {
     tight_reply: Duration,
     /// The longest that a request or a reply had waited when its caller left, since the queue was last empty.
     abandoned_wait: Duration,
+    /// How many more envelopes leave newest first.
+    passes_left: u32,
     /// How long the latest request that was sent had waited.
-    pub(super) latest_wait: Duration,
+    latest_wait: Duration,
 }
 
 /// The key of an entry. Entries are sorted by sender, and then by arrival.
@@ -244,10 +250,7 @@ impl SendQueue {
         let weight = entry.weight() as u64;
         let served = self.served.get(&lane).copied().unwrap_or(0);
         let rank = Rank { lane, due: served + weight, number: position.number };
-        self.set_rank(key, rank);
-    }
 
-    fn set_rank(&mut self, key: LaneKey, rank: Rank) {
         let Some(sender) = self.senders.get_mut(&key.0) else { return };
         if let Some(earlier) = sender.rank.replace(rank) {
             self.ranked.remove(&earlier);
@@ -269,16 +272,16 @@ impl SendQueue {
         let served = self.served.entry(lane).or_default();
         *served += rank.due.saturating_sub(*served).div_ceil(self.ranked.len() as u64);
 
-        let next = self.trade_turn(sender, rank).unwrap_or(sender);
+        let next = self.passing_sender(lane, sender).unwrap_or(sender);
         self.first_of(next)
     }
 
-    /// Lets the newest envelope trade turns with the one that is due, while callers leave during such a wait. Returns its sender.
+    /// Returns the sender of the newest envelope, if that should pass the one that is due because callers leave during such a wait.
     ///
-    /// In order of arrival, each would be sent just as its caller leaves. The trade drops nothing, and no envelope passes another
-    /// of its own sender. An envelope keeps its turn if it is much smaller, or has clearly outlasted the callers that left.
-    fn trade_turn(&mut self, due_sender: LaneKey, due_rank: Rank) -> Option<LaneKey> {
-        if self.abandoned_wait.is_zero() {
+    /// In order of arrival, each would be sent just as its caller leaves. Nothing is dropped, and no envelope passes another of its
+    /// own sender. An envelope keeps its turn if it is much smaller, or has clearly outlasted the callers that left.
+    fn passing_sender(&self, lane: u8, due_sender: LaneKey) -> Option<LaneKey> {
+        if self.passes_left == 0 {
             return None;
         }
 
@@ -289,16 +292,16 @@ impl SendQueue {
             return None;
         }
 
-        let lane = due_rank.lane;
         let (age, &newest) = self.by_age.range(Age { lane, number: Reverse(u64::MAX) }..).next()?;
-        if age.lane != lane || self.first_entry_of(newest)?.weight() > 2 * due.weight() {
-            return None;
-        }
+        let may_pass =
+            age.lane == lane && self.first_entry_of(newest)?.weight() <= 2 * due.weight();
+        may_pass.then_some(newest)
+    }
 
-        let newest_rank = self.senders.get(&newest.0)?.rank?;
-        self.set_rank(due_sender, Rank { due: newest_rank.due, ..due_rank });
-        self.set_rank(newest, Rank { due: due_rank.due, ..newest_rank });
-        Some(newest)
+    /// Records that a lane has taken a request or a reply that had to wait.
+    pub(super) const fn note_sent(&mut self, waited: Duration) {
+        self.latest_wait = waited;
+        self.passes_left = self.passes_left.saturating_sub(1);
     }
 
     /// Records that a request which had to wait has timed out. That is the sign of overload, unless the request was sent and
@@ -338,6 +341,7 @@ impl SendQueue {
     pub(super) fn note_abandoned(&mut self, position: Position, now: Instant) {
         if let Some(entry) = self.entry(position) {
             self.abandoned_wait = self.abandoned_wait.max(now - entry.since);
+            self.passes_left = PASSES_MAX;
         }
     }
 

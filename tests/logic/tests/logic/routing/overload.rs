@@ -202,6 +202,33 @@ fn a_dropped_call_frees_the_connection_and_costs_no_other_caller_its_reply() {
 }
 
 #[test]
+fn one_dropped_call_fails_no_other_caller_of_a_busy_connection() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let mut actors = Vec::new();
+        for _ in 0..36 {
+            actors.push(a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any()));
+        }
+        let impatient = a.pid::<Busy>(b.spawn::<Busy>(()).await.unwrap().any());
+
+        // Each call waits for about 3.6 s of its 5 s.
+        world.delay(&a, &b, ms(100)..=ms(100));
+        let callers = actors.into_iter().map(|busy| {
+            a.task(async move {
+                for _ in 0..5 {
+                    busy.download(256 << 10).await.unwrap();
+                }
+            })
+        });
+        let callers: Vec<_> = callers.collect();
+
+        sleep(secs(5)).await;
+        timeout(secs(2), impatient.download(256 << 10)).await.unwrap_err();
+        futures_util::future::try_join_all(callers).await.unwrap();
+    });
+}
+
+#[test]
 fn a_shutdown_sends_the_replies_that_wait_for_the_connection() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
