@@ -6,6 +6,7 @@ use std::future::pending;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ractor::{ActorRef, Message, RpcReplyPort};
 use tokio::sync::mpsc;
 
@@ -39,6 +40,9 @@ pub(super) enum Outgoing<A: Actor> {
     /// Completes when the call has been sent.
     Call(BoxFuture<'static, ()>),
 }
+
+/// The port of a call, until the call is answered.
+pub(super) struct SharedPort<R>(Mutex<Option<RpcReplyPort<R>>>);
 
 /// Ends the relay if its task is dropped, as in a simulated crash.
 struct KillOnDrop<M>(ActorRef<M>);
@@ -146,15 +150,33 @@ impl<M> Drop for KillOnDrop<M> {
     }
 }
 
+impl<R> SharedPort<R> {
+    pub(super) fn new(port: RpcReplyPort<R>) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Some(port))))
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.0.lock().as_ref().is_some_and(|port| !port.is_closed())
+    }
+}
+
 /// Passes a reply on to ractor's caller. That caller has its own timer, so the port stays open until it gives up.
-pub(super) async fn answer<R>(node: Node, mut pending: PendingRefCall<R>, port: RpcReplyPort<R>) {
-    loop {
+pub(super) async fn answer<R>(
+    node: Node,
+    mut pending: PendingRefCall<R>,
+    port: Arc<SharedPort<R>>,
+) {
+    let reply = loop {
         match node.timeout(PORT_CHECK_INTERVAL, &mut pending).await {
-            Some(Ok(value)) => return drop(port.send(value)),
-            // The call has been reported as failed.
-            Some(Err(_)) => return,
-            None if port.is_closed() => return,
-            None => {}
+            // A failure has been reported already.
+            Some(outcome) => break outcome.ok(),
+            None if port.is_open() => {}
+            None => break None,
         }
+    };
+
+    let port = port.0.lock().take();
+    if let (Some(port), Some(reply)) = (port, reply) {
+        drop(port.send(reply));
     }
 }

@@ -16,7 +16,7 @@ use super::keeper::{Keeper, KeeperGuard};
 use super::progress::{Given, Progress};
 use super::relay::{Protocol, actor_ref};
 use super::watched::{Arguments, Register, Watched};
-use super::work::until_quiet;
+use super::work::{QUIET_TIME, until_quiet};
 use crate::actor::cell::ActorRecord;
 use crate::actor::context::Cx;
 use crate::actor::{Actor, Result};
@@ -171,6 +171,9 @@ impl<M: Message> Guest<M> {
         }
 
         let end = self.exited().await;
+        // What `post_stop` has cast passes through relays, and must reach a sibling before the supervisor stops that too.
+        tokio::time::sleep(QUIET_TIME).await;
+
         if matches!(end, ExitReason::Error(_) | ExitReason::Panic(_)) && end != *reason {
             self.host.core().kill(end);
         }

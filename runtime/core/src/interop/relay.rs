@@ -12,7 +12,7 @@ use ractor::{ActorProcessingErr, ActorRef, ActorRuntime, Message, RpcReplyPort};
 use tokio::sync::{mpsc, oneshot};
 
 use super::directory::{Directory, Found};
-use super::forwarder::{Forwarder, Outgoing, answer};
+use super::forwarder::{Forwarder, Outgoing, SharedPort, answer};
 use super::keeper::STOPPED;
 use crate::actor::Actor;
 use crate::diagnostics::problems::Problem;
@@ -62,7 +62,7 @@ struct Inlet<M: Protocol>(Relay<M>);
 ///   one is reported as the problem `RactorBacklog`. For backpressure, use `waiting()` on the `Ref` instead. A cast that
 ///   cannot be sent becomes a [dead letter](Node::dead_letters).
 /// - **A call** waits behind the earlier casts, and then up to 10 s for an instance. If that exits before it begins the call, the
-///   next one gets it, possibly after later messages. If the call fails, ractor reports a dropped port,
+///   next one gets it, unless its caller has given up. So a caller that sends more without waiting may see it handled late. If the call fails, ractor reports a dropped port,
 ///   and the node's report `problems` has the cause. A call whose caller has given up may be skipped.
 /// - **The `ActorRef` of a pid** exits when that pid exits, or when its node is lost and a new connection fails. A ractor supervisor that it is linked to gets
 ///   `ActorFailed` with the reason, or `ActorTerminated` if the actor has stopped without a failure.
@@ -131,7 +131,9 @@ impl<M: Protocol> Relay<M> {
         let call = make(&self.forwarder.to);
         let node = self.forwarder.node.clone();
         self.push(Outgoing::Call(Box::pin(async move {
-            let pending = call.send_with_backpressure().await;
+            let port = SharedPort::new(port);
+            let watched = Arc::clone(&port);
+            let pending = call.send_with_backpressure(move || watched.is_open()).await;
             node.run(answer(node.clone(), pending, port));
         })));
     }

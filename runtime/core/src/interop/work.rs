@@ -14,8 +14,8 @@ use crate::node::progress::Phase;
 use crate::node::progress::schedule::SHUTDOWN_GRACE;
 use crate::scheduling::BoxFuture;
 
-/// How long an actor must stay idle to be quiet. Each stop takes this long, so it is the shortest time that tokio can wait.
-const QUIET_TIME: Duration = Duration::from_millis(1);
+/// How long an actor must stay idle to be quiet. Each stop takes twice as long, so it is the shortest time that tokio can wait.
+pub(super) const QUIET_TIME: Duration = Duration::from_millis(1);
 
 /// Counts the handlers of a ractor actor, or the messages of a relay.
 #[derive(Debug, Default)]

@@ -15,14 +15,23 @@ use crate::remote::carrier::LaneKey;
 #[derive(Default)]
 pub(super) struct RetryableCalls(Mutex<OrdMap<u64, u64>>);
 
-/// Lists a call in [`RetryableCalls`] until it ends, or its sender sends another message.
+/// Tells whether a call that proceeds without its caller may be repeated.
 pub(super) struct SentCall {
-    /// `None` if later messages do not keep the call from being repeated.
-    latest: Option<Arc<RetryableCalls>>,
     /// The lane of the sender, whose later messages must stay behind the call.
     pub(super) lane: LaneKey,
-    number: u64,
+    repeats: Repeats,
 }
+
+enum Repeats {
+    /// The call is listed under this number until it ends, or its sender sends another message.
+    WhileLatest { latest: Arc<RetryableCalls>, number: u64 },
+    /// One task relays the messages of many senders, so only a sender that still waits is known to have sent nothing more.
+    #[cfg(feature = "ractor")]
+    WhileAwaited(IsAwaited),
+}
+
+#[cfg(feature = "ractor")]
+pub(super) type IsAwaited = Box<dyn Fn() -> bool + Send + Sync>;
 
 impl Router {
     /// Records a call as the latest message of the current sender.
@@ -32,7 +41,7 @@ impl Router {
         let number = self.context.node.next_ref();
 
         latest.0.lock().insert(lane.0, number);
-        SentCall { latest: Some(latest), lane, number }
+        SentCall { lane, repeats: Repeats::WhileLatest { latest, number } }
     }
 
     /// Unlists the current sender's call, because a cast or an awaited call follows it. Call this before the route is locked
@@ -53,24 +62,33 @@ impl RetryableCalls {
 }
 
 impl SentCall {
-    /// For a task that sends the messages of many senders, so that its later ones say nothing about the sender of this call.
     #[cfg(feature = "ractor")]
-    pub(super) fn relayed() -> Self {
-        Self { latest: None, lane: LaneKey::of_sender(), number: 0 }
+    pub(super) fn relayed(is_awaited: IsAwaited) -> Self {
+        Self { lane: LaneKey::of_sender(), repeats: Repeats::WhileAwaited(is_awaited) }
     }
 
     pub(super) fn is_latest(&self) -> bool {
-        let Some(latest) = &self.latest else { return true };
-        latest.0.lock().get(&self.lane.0) == Some(&self.number)
+        match &self.repeats {
+            Repeats::WhileLatest { latest, number } => {
+                latest.0.lock().get(&self.lane.0) == Some(number)
+            }
+            #[cfg(feature = "ractor")]
+            Repeats::WhileAwaited(is_awaited) => is_awaited(),
+        }
     }
 }
 
 impl Drop for SentCall {
     fn drop(&mut self) {
-        let Some(latest) = &self.latest else { return };
-        let mut latest = latest.0.lock();
-        if latest.get(&self.lane.0) == Some(&self.number) {
-            latest.remove(&self.lane.0);
+        match &self.repeats {
+            Repeats::WhileLatest { latest, number } => {
+                let mut latest = latest.0.lock();
+                if latest.get(&self.lane.0) == Some(number) {
+                    latest.remove(&self.lane.0);
+                }
+            }
+            #[cfg(feature = "ractor")]
+            Repeats::WhileAwaited(_) => {}
         }
     }
 }

@@ -12,8 +12,11 @@ use crate::routing::sent_calls::SentCall;
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// Waits until the call can follow the earlier casts, and sends it without a deadline. A full mailbox does not refuse it.
-    /// If an instance exits before it begins the call, the next one gets it, whatever has been sent meanwhile.
-    pub(crate) async fn send_with_backpressure(mut self) -> PendingRefCall<R> {
+    /// If an instance exits before it begins the call, the next one gets it as long as it `is_awaited`.
+    pub(crate) async fn send_with_backpressure(
+        mut self,
+        is_awaited: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> PendingRefCall<R> {
         let Ok(router) = self.target.router(ActorType::of::<A>()) else { return self.send() };
 
         match &router.mode {
@@ -42,6 +45,6 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         }
 
         self.target = self.target.without_deadline();
-        self.send_as(|_| SentCall::relayed())
+        self.send_as(|_| SentCall::relayed(Box::new(is_awaited)))
     }
 }

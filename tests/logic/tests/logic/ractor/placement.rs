@@ -129,6 +129,22 @@ fn the_queued_calls_of_many_callers_outlast_a_crash() {
 }
 
 #[test]
+fn a_call_that_has_timed_out_is_not_repeated_after_a_crash() {
+    on_two_nodes(async |_, a, b| {
+        let till = singleton(&a, &b).await?;
+        for _ in 0..30 {
+            cast!(till, TillMsg::Work)?;
+        }
+        cast!(till, TillMsg::Fail)?;
+        assert!(call_t!(till, TillMsg::Panic, 100).is_err());
+
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(TALLY.with(|tally| tally.tills.lock().len()), 2);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_singleton_fails_over() {
     on_two_nodes(async |world, a, b| {
         let till = singleton(&a, &b).await?;
