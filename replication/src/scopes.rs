@@ -3,6 +3,7 @@
 //! A scope is created on first use, and lives as long as the node. It runs while its server ([`Scoped::child`]) does. Two
 //! nodes share a scope if both run it.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -39,6 +40,19 @@ pub trait Scoped<M: Machine>: Effects<M> {
         driver
     }
 
+    /// Like [`Scoped::scope`], but after its first use on a thread, this writes no memory that other threads share.
+    #[must_use]
+    fn scope_for_this_thread(node: &Node, scope: &str) -> Arc<ScopeHandle<M, Self>> {
+        let handles = node.thread_extension(|| ThreadHandles(Mutex::default()));
+        if let Some(handle) = handles.0.lock().get(scope) {
+            return Arc::clone(handle);
+        }
+
+        let handle = ScopeHandle::new(Self::scope(node, scope));
+        handles.0.lock().insert(scope.to_owned(), Arc::clone(&handle));
+        handle
+    }
+
     /// Returns a scope only if it exists. Use this for names received from a peer, which must not be able to fill the
     /// table.
     #[must_use]
@@ -60,6 +74,33 @@ pub trait Scoped<M: Machine>: Effects<M> {
         Driver::child(id, move |node| Self::scope(node, &scope))
     }
 }
+
+/// Refers to a scope. An `Arc` of it has a reference count of its own, on a cache line of its own.
+#[derive(Debug)]
+#[repr(align(64))]
+pub struct ScopeHandle<M: Machine, E: Effects<M>> {
+    driver: Arc<Driver<M, E>>,
+}
+
+impl<M: Machine, E: Effects<M>> ScopeHandle<M, E> {
+    /// Wraps the driver of a scope.
+    #[must_use]
+    pub fn new(driver: Arc<Driver<M, E>>) -> Arc<Self> {
+        Arc::new(Self { driver })
+    }
+}
+
+impl<M: Machine, E: Effects<M>> Deref for ScopeHandle<M, E> {
+    type Target = Arc<Driver<M, E>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.driver
+    }
+}
+
+/// The scopes of one service that one thread has used.
+#[repr(align(64))]
+struct ThreadHandles<M: Machine, E: Effects<M>>(Mutex<OrdMap<String, Arc<ScopeHandle<M, E>>>>);
 
 /// The scopes of one service on one node.
 struct Scopes<M: Machine, E: Effects<M>>(Mutex<OrdMap<String, Arc<Driver<M, E>>>>);

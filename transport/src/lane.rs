@@ -13,13 +13,13 @@
 //! cost its sender a system call, and nothing would ever be batched.
 
 use parking_lot::Mutex;
+use starlings_runtime::service::WaitList;
 use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};
 use crate::proto::unconfirmed::UnconfirmedCasts;
 use crate::traffic::Meter;
-use crate::until::until;
 use crate::wire::FrameKind;
 
 #[cfg(test)]
@@ -52,7 +52,9 @@ pub(crate) struct Lane {
     buffer: Mutex<Buffer>,
     /// Notified when an idle writer has work, and when the lane ends.
     work: Notify,
-    /// Notified when the lane has fallen below its soft limit, and when it ends.
+    /// The senders that wait for the lane to fall below its soft limit.
+    waiters: WaitList,
+    /// Notified when the writer has made room while senders wait.
     room: Notify,
     pub(crate) meter: Meter,
 }
@@ -222,7 +224,7 @@ impl Lane {
         drop(buffer);
 
         self.work.notify_one();
-        self.room.notify_waiters();
+        self.waiters.wake_first(usize::MAX);
     }
 
     /// Drops what is buffered, and stops the writer.
@@ -235,7 +237,7 @@ impl Lane {
         drop(buffer);
 
         self.work.notify_one();
-        self.room.notify_waiters();
+        self.waiters.wake_first(usize::MAX);
     }
 
     /// Wakes the writer for work that is not in this buffer, such as a long message in the bulk lane's separate queue.
@@ -265,7 +267,20 @@ impl Lane {
 
     /// Waits until the lane is below its soft limit, or closed.
     pub(crate) async fn ready(&self) {
-        until(&self.room, || self.has_room()).await;
+        self.waiters.wait_until(&|_| self.has_room()).await;
+    }
+
+    /// Whether senders wait for room, so that [`Lane::drive_waiters`] must run.
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.waiters.has_sleepers()
+    }
+
+    /// Wakes the waiting senders in their order, for as long as they leave room. It never returns.
+    pub(crate) async fn drive_waiters(&self) {
+        loop {
+            self.room.notified().await;
+            self.waiters.wake_while(&|| self.has_room()).await;
+        }
     }
 
     /// Waits until the writer may have work.
@@ -300,7 +315,10 @@ impl Lane {
             drop(buffer);
 
             self.meter.note_messages(senders.envelopes.into());
-            self.room.notify_waiters();
+            if self.has_waiters() {
+                self.waiters.wake_first(1);
+                self.room.notify_one();
+            }
             return Some(Work::Write { is_busy: senders.is_busy(), was_full });
         }
 

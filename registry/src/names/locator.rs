@@ -1,10 +1,8 @@
 //! Finds the owners of names for the routers of the runtime.
 
-use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
-use starlings_runtime::service::{Address, Location, Locator, Namespace, Need};
+use starlings_runtime::service::{Address, Location, Locator, Namespace, Need, RouteChanges};
 use starlings_runtime::{Actor, BoxFuture, DeadLetterReason, Node, RefError};
 
 use super::standby::is_supervised;
@@ -15,11 +13,6 @@ use crate::key::Key;
 
 #[derive(Debug)]
 struct NameLocator(Names);
-
-/// Returns the hash under which changes to a name are announced.
-pub(super) fn route_of(name: &str) -> u64 {
-    FixedState::default().hash_one(name)
-}
 
 impl Names {
     /// Returns the locator for the scope of a decoded `Ref`.
@@ -58,7 +51,7 @@ impl Locator for NameLocator {
 
     fn locate<'a>(&'a self, name: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
         let changes = &self.0.0.effects().changes;
-        Box::pin(changes.until(route_of(name), || self.locate_now(name).map(Ok)))
+        Box::pin(changes.until(RouteChanges::route_of(name), || self.locate_now(name).map(Ok)))
     }
 
     fn is_current(&self, name: &str, location: &Location) -> bool {
@@ -66,7 +59,7 @@ impl Locator for NameLocator {
     }
 
     fn changed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ()> {
-        Box::pin(self.0.0.effects().changes.next(route_of(name)))
+        Box::pin(self.0.0.effects().changes.next(RouteChanges::route_of(name)))
     }
 
     fn is_supervised(&self, name: &str) -> bool {

@@ -56,7 +56,7 @@ impl Names {
     /// Sends a request to an actor's node.
     pub(super) async fn ask(&self, of: &AnyPid, question: &Question) -> Result<(), NamesError> {
         let node = self.0.node();
-        let service = starlings_replication::Service::name(&*self.0);
+        let service = starlings_replication::Service::name(&***self.0);
         let question = Batch::of(QUESTION, Need::Required, question);
         let answer: Bytes = ask(node, of.node(), service, question).await?;
         let messages = batch::read(&answer).unwrap_or_default();

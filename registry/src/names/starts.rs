@@ -7,12 +7,11 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::CapturedTrace;
+use starlings_runtime::service::{CapturedTrace, RouteChanges};
 use starlings_runtime::{Actor, AnyPid, ExitReason, Spawn, SpawnError};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::locator::route_of;
 use super::{Names, NamesError, RESOLVE_MAX};
 use crate::key::Key;
 use crate::proto::names::NameError;
@@ -116,7 +115,7 @@ impl Names {
             let changes = &self.0.effects().changes;
             tokio::select! {
                 biased;
-                _ = changes.until(route_of(name.as_str()), || self.whereis(name.as_str())) => {}
+                _ = changes.until(RouteChanges::route_of(name.as_str()), || self.whereis(name.as_str())) => {}
                 _ = node.monitor(&pid) => {}
                 () = sleep(RESOLVE_MAX) => {}
             }

@@ -65,11 +65,11 @@ impl AnyPid {
         self.serial
     }
 
-    /// The pid of another actor of the same node.
+    /// The pid of another actor of the same node. For a local actor, this writes no memory that other threads share.
     #[doc(hidden)]
     #[must_use]
     pub fn sibling(&self, serial: u64) -> Self {
-        Self { home: Arc::clone(&self.home), serial }
+        Self { home: self.home().alias_or_clone(), serial }
     }
 
     /// Whether the actor runs on the node to which this pid is bound.

@@ -132,3 +132,20 @@ async fn finished_lane_is_written_to_its_end_and_closed_one_is_not() {
     lane.ready().await;
     assert_eq!(take(&lane), (Some(Work::Stop), Vec::new()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_woken_sender_that_does_not_run_holds_up_no_other() {
+    let lane = Lane::default();
+    fill(&lane, Urgency::Refusable);
+    let soon = Duration::from_millis(1);
+    let mut senders = [(); 10].map(|()| Box::pin(lane.ready()));
+    for sender in &mut senders {
+        assert!(timeout(soon, sender).await.is_err());
+    }
+
+    take(&lane);
+    let [.., last] = &mut senders;
+    assert!(timeout(soon, &mut *last).await.is_err(), "only the first sender is woken at once");
+    let _ = timeout(soon, lane.drive_waiters()).await;
+    timeout(soon, last).await.expect("the unused room should be offered to the last sender");
+}

@@ -61,11 +61,8 @@ impl State {
         change: Change,
         outbox: &mut Outbox,
     ) {
-        let monitors = self.monitors.of(&group);
-        if !monitors.is_empty() {
-            let monitors = monitors.into_iter().map(MonitorId).collect();
-            outbox.push(Output::Event(Event::Changed { group, pid, change, monitors }));
-        }
+        let monitors = self.monitors.of(&group).into_iter().map(MonitorId).collect();
+        outbox.push(Output::Event(Event::Changed { group, pid, change, monitors }));
     }
 
     /// Records that the subscriber missed an event. It gets no more until it has room for a snapshot.

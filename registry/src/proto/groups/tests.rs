@@ -36,7 +36,7 @@ fn members(groups: &State, group: &str) -> Vec<u64> {
 /// Returns each reported change as the actor's serial, the kind of change, and the number of monitors notified.
 fn events(outbox: &mut Outbox) -> Vec<(u64, Change, usize)> {
     let event = |output| match output {
-        Output::Event(Event::Changed { pid, change, monitors, .. }) => {
+        Output::Event(Event::Changed { pid, change, monitors, .. }) if !monitors.is_empty() => {
             Some((pid.serial(), change, monitors.len()))
         }
         Output::Event(_) | Output::Send { .. } | Output::Refuse { .. } => None,

@@ -6,6 +6,7 @@
 //! notice waiting for each periodic timer.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -27,7 +28,11 @@ pub const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// Identifies a timer of an actor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TimerRef(u64);
+pub struct TimerRef {
+    actor: u64,
+    /// Each actor numbers its own timers, so that it shares no counter with others.
+    number: u64,
+}
 
 /// A timer that is cancelled when this value is dropped.
 ///
@@ -57,6 +62,8 @@ impl fmt::Debug for Timeout {
 pub(crate) struct ActorTimers {
     node: Node,
     cell: Arc<dyn AnyCell>,
+    serial: u64,
+    next_number: AtomicU64,
     set: Mutex<SmallMap<TimerRef, Timer>>,
 }
 
@@ -77,7 +84,8 @@ pub(crate) struct TimerFired(TimerRef);
 
 impl ActorTimers {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>) -> Self {
-        Self { node, cell, set: Mutex::default() }
+        let serial = cell.core().pid().serial();
+        Self { node, cell, serial, next_number: AtomicU64::new(0), set: Mutex::default() }
     }
 
     pub(crate) fn once(&self, after: Duration, event: impl Event) -> TimerRef {
@@ -170,7 +178,8 @@ impl ActorTimers {
     }
 
     fn set(&self, after: Duration, kind: TimerKind) -> TimerRef {
-        let timer = TimerRef(self.node.next_ref());
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let timer = TimerRef { actor: self.serial, number };
         note_scheduled(Scheduled::Timer(timer));
         let due = saturating_add(Instant::now(), after);
         let mut set = self.set.lock();

@@ -45,7 +45,7 @@ struct Details {
     drawn_for_tick: Option<u32>,
     /// Some may have ended.
     waits: Vec<Weak<Wait>>,
-    /// Whether the node checks this actor for [deadlocks](super::deadlocks).
+    /// Whether the actor is listed for the next check for [deadlocks](super::deadlocks).
     is_listed: bool,
     /// Whether a stop has found replies that the actor owes.
     owes_replies: bool,
@@ -298,13 +298,12 @@ impl Activity {
         waits
     }
 
-    /// Returns all of the actor's waits. If there are none, the caller must take the actor off its list.
-    pub(super) fn waits_or_unlist(&self) -> Option<Vec<Arc<Wait>>> {
+    /// Returns all of the actor's waits. Its next wait lists the actor again.
+    pub(super) fn unlist(&self) -> Vec<Arc<Wait>> {
         let mut details = self.details.lock();
-        let details = details.as_mut()?;
-        let waits: Vec<_> = details.waits.iter().filter_map(Weak::upgrade).collect();
-        details.is_listed = !waits.is_empty();
-        if waits.is_empty() { None } else { Some(waits) }
+        let Some(details) = details.as_mut() else { return Vec::new() };
+        details.is_listed = false;
+        details.waits.iter().filter_map(Weak::upgrade).collect()
     }
 
     fn running(&self) -> Option<&MethodTimings> {

@@ -1,7 +1,9 @@
 //! The wait lists through which a locator announces that a route has changed.
 
+use std::hash::BuildHasher;
 use std::pin::pin;
 
+use foldhash::fast::FixedState;
 use tokio::sync::Notify;
 
 /// Wakes the tasks that wait for a route to change. Routes share a fixed number of wait lists, so a task may be woken for
@@ -18,6 +20,12 @@ impl Default for RouteChanges {
 }
 
 impl RouteChanges {
+    /// Returns the hash under which the changes to a name or a group are announced.
+    #[must_use]
+    pub fn route_of(name: &str) -> u64 {
+        FixedState::default().hash_one(name)
+    }
+
     /// Wakes the tasks that wait for the route with this number or hash.
     pub fn notify(&self, route: u64) {
         self.list(route).notify_waiters();
@@ -47,7 +55,7 @@ impl RouteChanges {
         }
     }
 
-    fn list(&self, route: u64) -> &Notify {
+    pub(crate) fn list(&self, route: u64) -> &Notify {
         // There is a list for each value of the lowest byte, so the fallback is never used.
         let [lowest_byte, ..] = route.to_le_bytes();
         let [fallback, ..] = &*self.0;

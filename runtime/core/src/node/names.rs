@@ -1,8 +1,11 @@
 //! The local names of one node: `register`, `whereis`, `unregister`. Cluster names are in the registry crate.
 
 use dashmap::DashMap;
+use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 
+use crate::locator::RouteChanges;
+use crate::node::per_thread::LOOKUP_SHARDS;
 use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
@@ -28,11 +31,21 @@ pub enum RegisterError {
 }
 
 /// Maps names to pids. Readers do not lock the whole table.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct NameTable {
-    pids: DashMap<String, AnyPid, foldhash::fast::RandomState>,
+    pids: DashMap<String, AnyPid, RandomState>,
     held: Mutex<OrdMap<u64, OrdSet<String>>>,
-    pub(crate) changes: tokio::sync::Notify,
+    pub(crate) changes: RouteChanges,
+}
+
+impl Default for NameTable {
+    fn default() -> Self {
+        Self {
+            pids: DashMap::with_hasher_and_shard_amount(RandomState::default(), LOOKUP_SHARDS),
+            held: Mutex::default(),
+            changes: RouteChanges::default(),
+        }
+    }
 }
 
 impl NameTable {
@@ -63,8 +76,9 @@ impl NameTable {
         true
     }
 
+    /// A clone of the stored pid would write a reference count that all actors from its spawner's thread share.
     pub(crate) fn find(&self, name: &str) -> Option<AnyPid> {
-        self.pids.get(name).map(|pid| pid.clone())
+        self.pids.get(name).map(|pid| pid.sibling(pid.serial()))
     }
 
     /// Frees all names of an actor that has exited.

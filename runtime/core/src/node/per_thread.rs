@@ -1,11 +1,12 @@
-//! Copies, one for each thread, of what a spawn or an exit writes: counts, and the reference counts of shared values.
+//! Copies, one for each thread, of what unrelated actors write: counts, timers, and the reference counts of shared values.
 //!
 //! A cache line that all threads write moves between their cores for each write. Every actor refers to its node, to its
 //! node's [`Peer`] and to the timings of its type. So it refers to them through a handle of the thread that spawned it.
+//! Likewise, a lookup returns a pid or a handle that belongs to the thread which asks.
 //!
-//! Only the counter of serials and the sharded table of actors are shared: pids are ordered by their creation, and a
-//! shutdown relies on that order.
+//! The counter of serials is shared: pids are ordered by their creation, and a shutdown relies on that order.
 
+use std::any::{Any, TypeId};
 use std::cell::Cell;
 use std::num::NonZero;
 use std::ops::Deref;
@@ -15,10 +16,15 @@ use std::sync::{Arc, OnceLock, Weak};
 use parking_lot::Mutex;
 
 use super::{Node, NodeInner};
+use crate::ordered::OrdMap;
 use crate::remote::peer::Peer;
 
 /// The most copies of a value. Further threads share them.
 const COPIES_MAX: usize = 64;
+
+/// The number of shards of a table of names or groups. A reader writes the lock of its shard, so two threads that look up
+/// different keys should seldom meet in one. The shards of one table take 16 KiB.
+pub const LOOKUP_SHARDS: usize = 128;
 
 /// A value that shares its cache lines with no other, nor with the reference counts of an `Arc` that holds it.
 #[derive(Debug, Default)]
@@ -37,6 +43,10 @@ impl<T> Deref for Padded<T> {
 #[derive(Debug)]
 pub(crate) struct PerThread<T>(Box<[Padded<T>]>);
 
+/// Identifies one value of a [`PerThread`], so that any thread can find it again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ThreadIndex(u8);
+
 impl<T: Default> Default for PerThread<T> {
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -48,9 +58,24 @@ impl<T: Default> Default for PerThread<T> {
 impl<T> PerThread<T> {
     /// The calling thread's value.
     #[inline]
-    #[expect(clippy::indexing_slicing, reason = "the length is a power of two")]
     pub(crate) fn here(&self) -> &T {
-        &self.0[thread_number() & (self.0.len() - 1)]
+        self.at(self.index_here())
+    }
+
+    #[inline]
+    pub(crate) fn index_here(&self) -> ThreadIndex {
+        // The length is a power of two.
+        ThreadIndex((thread_number() & (self.0.len() - 1)) as u8)
+    }
+
+    #[inline]
+    #[expect(clippy::indexing_slicing, reason = "the index comes from this list")]
+    pub(crate) fn at(&self, index: ThreadIndex) -> &T {
+        &self.0[usize::from(index.0)]
+    }
+
+    pub(crate) fn indices(&self) -> impl Iterator<Item = ThreadIndex> {
+        (0..self.0.len() as u8).map(ThreadIndex)
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &T> {
@@ -96,7 +121,11 @@ impl Deref for NodeHandle {
 pub(super) struct Handles {
     node: Mutex<Weak<NodeHandle>>,
     own_peer: OnceLock<Arc<Peer>>,
+    extensions: Mutex<OrdMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
+
+/// Leads from a node's own peer to its aliases. The node owns them, because each refers back to the peer.
+pub(crate) type Aliases = PerThread<OnceLock<Weak<Peer>>>;
 
 impl Node {
     /// The handle that lives for as long as any handle of this node.
@@ -121,4 +150,43 @@ impl Node {
         let alias = || Arc::new(Peer::alias(self.own_peer()));
         Arc::clone(self.0.handles.here().own_peer.get_or_init(alias))
     }
+
+    /// Like [`Node::extension`], but returns a value that few other threads share, if any. A service keeps in it what it has
+    /// looked up in its shared state. `make` runs under a lock, and must not use the node.
+    #[doc(hidden)]
+    pub fn thread_extension<T: Any + Send + Sync>(&self, make: fn() -> T) -> Arc<T> {
+        let mut extensions = self.0.handles.here().extensions.lock();
+        let found = extensions.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(make()));
+        match Arc::clone(found).downcast() {
+            Ok(value) => value,
+            Err(_) => unreachable!("the key is its type"),
+        }
+    }
+
+    pub(super) fn drop_thread_extensions(&self) {
+        for handles in self.0.handles.all() {
+            // Drop them outside of the lock, because a drop may look up another extension.
+            let extensions = std::mem::take(&mut *handles.extensions.lock());
+            drop(extensions);
+        }
+    }
 }
+
+impl Peer {
+    /// Returns the calling thread's [alias](Peer::alias) if this is the own peer of a running node, and otherwise this peer.
+    pub(crate) fn alias_or_clone(self: &Arc<Self>) -> Arc<Self> {
+        let Some(aliases) = &self.aliases else { return Arc::clone(self) };
+        let known = aliases.here();
+        if let Some(alias) = known.get().and_then(Weak::upgrade) {
+            return alias;
+        }
+
+        let Some(node) = self.owner() else { return Arc::clone(self) };
+        let alias = node.own_peer_alias();
+        known.get_or_init(|| Arc::downgrade(&alias));
+        alias
+    }
+}
+
+#[cfg(test)]
+mod tests;

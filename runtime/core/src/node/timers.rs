@@ -3,10 +3,13 @@
 //! One task sleeps on behalf of all of them. Setting or cancelling a timer takes a short lock and no system call. A
 //! pending call therefore needs no tokio timer, which would cost more than the call itself.
 //!
-//! There is one table under one lock. If the lock shows in a profile of many cores, split the table by
-//! thread.
+//! Each thread sets timers in a table of its own, so that unrelated actors share no lock. A timer's key names its table, so
+//! any thread can cancel it. An actor may move to another thread between two timers, so the task merges the tables' due
+//! timers by their times.
 
 mod deadline;
+#[cfg(test)]
+mod tests;
 mod waits;
 mod wake_batch;
 mod wheel;
@@ -17,21 +20,20 @@ use std::task::Waker;
 use std::time::Duration;
 
 pub(crate) use deadline::{Deadline, DeadlineKey, Timed};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use wake_batch::DeferredWakes;
 
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use waits::{SWEEP, Waits};
-pub(crate) use wheel::TimerKey;
-use wheel::Wheel;
+use wheel::{Wheel, WheelKey};
 
 use crate::actor::cell::AnyCell;
 use crate::actor::timers::{self, TimerRef};
 use crate::diagnostics::awaiting;
 use crate::node::Node;
-use crate::node::per_thread::NodeHandle;
+use crate::node::per_thread::{NodeHandle, Padded, PerThread, ThreadIndex};
 use crate::panics::{discard, wake};
 use crate::platform::Platform;
 use crate::proto::timeouts::FAR_FUTURE;
@@ -51,8 +53,18 @@ pub(crate) enum TimerAction {
     Run(Box<dyn FnOnce() + Send>),
 }
 
+/// Identifies a timer that is set.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TimerKey {
+    table: ThreadIndex,
+    key: WheelKey,
+}
+
 /// All timers of a node. Dropping it stops them.
+///
+/// Every call reads the fields, so the alignment separates them from the reference count.
 #[derive(Debug)]
+#[repr(align(64))]
 pub(crate) struct Timers {
     shared: Arc<Shared>,
     platform: Platform,
@@ -61,24 +73,36 @@ pub(crate) struct Timers {
 
 struct Shared {
     epoch: Instant,
-    deferred: DeferredWakes,
-    set: Mutex<Pending>,
+    deferred: Padded<DeferredWakes>,
+    tables: PerThread<Mutex<Table>>,
     earlier: Notify,
     node: OnceLock<Weak<NodeHandle>>,
 }
 
 #[derive(Default)]
-struct Pending {
-    wheel: Wheel<TimerAction>,
+struct Table {
+    wheel: Wheel<Timer>,
     waits: Waits,
+}
+
+struct Timer {
+    at: Instant,
+    action: TimerAction,
+}
+
+/// The outcome of a look at all tables.
+struct Due {
+    actions: Vec<TimerAction>,
+    /// When the next look is needed.
+    next: Option<Instant>,
 }
 
 impl Timers {
     pub(crate) fn new(platform: Platform) -> Self {
         let shared = Shared {
             epoch: Instant::now(),
-            deferred: DeferredWakes::default(),
-            set: Mutex::default(),
+            deferred: Padded::default(),
+            tables: PerThread::default(),
             earlier: Notify::new(),
             node: OnceLock::new(),
         };
@@ -86,30 +110,32 @@ impl Timers {
     }
 
     /// Sets a timer. It fires within a millisecond after `at`, on the node's runtime.
-    pub(crate) fn set(&self, at: Instant, ring: TimerAction) -> TimerKey {
-        self.set_tick(self.tick(at), ring)
+    pub(crate) fn set(&self, at: Instant, action: TimerAction) -> TimerKey {
+        self.set_tick(self.tick(at), Timer { at, action })
     }
 
     /// Cancels a timer. Returns `false` if it has already fired.
-    pub(crate) fn cancel(&self, key: TimerKey) -> bool {
-        let cancelled = self.shared.set.lock().wheel.cancel(key);
+    pub(crate) fn cancel(&self, TimerKey { table, key }: TimerKey) -> bool {
+        let cancelled = self.lock(table).wheel.cancel(key);
         cancelled.is_some()
     }
 
     /// Cancels all `TimerAction::Run` timers, because they keep the node alive.
     pub(crate) fn cancel_acts(&self) {
-        let acts =
-            self.shared.set.lock().wheel.take_all(|ring| matches!(ring, TimerAction::Run(_)));
-        // Drop them outside of the lock, because they hold values of the program.
-        for act in acts {
-            discard(act);
+        for table in self.shared.tables.all() {
+            let acts =
+                table.lock().wheel.take_all(|timer| matches!(timer.action, TimerAction::Run(_)));
+            // Drop them outside of the lock, because they hold values of the program.
+            for act in acts {
+                discard(act);
+            }
         }
     }
 
     /// The number of timers that are set.
     pub(crate) fn len(&self) -> usize {
-        let set = self.shared.set.lock();
-        set.wheel.len() + set.waits.len()
+        let tables = self.shared.tables.all().map(Mutex::lock);
+        tables.map(|table| table.wheel.len() + table.waits.len()).sum()
     }
 
     /// Converts a time to a tick of one millisecond, rounding up so that a timer never fires early.
@@ -119,12 +145,18 @@ impl Timers {
         after.as_secs().saturating_mul(1000).saturating_add(rest_ms.into())
     }
 
-    fn set_tick(&self, tick: u64, ring: TimerAction) -> TimerKey {
-        let (key, is_first) = self.shared.set.lock().wheel.set(tick, ring);
+    fn set_tick(&self, tick: u64, timer: Timer) -> TimerKey {
+        let table = self.shared.tables.index_here();
+        let (key, is_first) = self.lock(table).wheel.set(tick, timer);
         if is_first {
             self.wake_task();
         }
-        key
+        TimerKey { table, key }
+    }
+
+    #[inline]
+    fn lock(&self, table: ThreadIndex) -> MutexGuard<'_, Table> {
+        self.shared.tables.at(table).lock()
     }
 
     /// Makes the timer task recompute its wake-up time, and starts the task if necessary.
@@ -147,26 +179,15 @@ impl Drop for Timers {
 async fn drive(shared: Arc<Shared>) {
     let mut sweep_at = None;
     loop {
-        let (due, next) = {
-            let now = Instant::now();
-            let is_sweep = sweep_at.is_none_or(|at| at <= now);
-            if is_sweep {
-                shared.deferred.wake_all();
-                if let Some(node) = shared.node.get().and_then(Weak::upgrade) {
-                    Node(node).record_noted_waits();
-                }
-            }
-            let ticks = now.saturating_duration_since(shared.epoch).as_millis();
-            let mut set = shared.set.lock();
-            let mut due = set.wheel.take_due(u64::try_from(ticks).unwrap_or(u64::MAX));
-            if is_sweep {
-                due.extend(set.waits.sweep(now).into_iter().map(TimerAction::Wake));
-                sweep_at = set.waits.is_sweeping().then(|| now + SWEEP);
-            }
-            let next = set.wheel.next().and_then(|tick| shared.at(tick));
-            (due, next.into_iter().chain(sweep_at).min())
-        };
-        for (fired, ring) in due.into_iter().enumerate() {
+        let now = Instant::now();
+        let mut due = shared.take_due(now);
+        if sweep_at.is_none_or(|at| at <= now) {
+            let swept = shared.sweep(now);
+            due.actions.extend(swept.actions);
+            sweep_at = swept.next;
+        }
+
+        for (fired, ring) in due.actions.into_iter().enumerate() {
             match ring {
                 TimerAction::Wake(waker) => wake(waker),
                 TimerAction::Timer(cell, timer) => timers::ring(&*cell, timer),
@@ -176,8 +197,9 @@ async fn drive(shared: Arc<Shared>) {
                 tokio::task::yield_now().await;
             }
         }
+
         let earlier = shared.earlier.notified();
-        match next {
+        match due.next.into_iter().chain(sweep_at).min() {
             Some(at) => drop(tokio::time::timeout_at(at, earlier).await),
             None => earlier.await,
         }
@@ -185,6 +207,71 @@ async fn drive(shared: Arc<Shared>) {
 }
 
 impl Shared {
+    /// Takes the timers that are due at `now`, earliest first.
+    fn take_due(&self, now: Instant) -> Due {
+        let ticks = now.saturating_duration_since(self.epoch).as_millis();
+        let ticks = u64::try_from(ticks).unwrap_or(u64::MAX);
+
+        let mut timers = Vec::new();
+        let mut is_sorted = true;
+        let mut next_tick = None;
+        for table in self.tables.all() {
+            let wheel = &mut table.lock().wheel;
+            let taken = wheel.take_due(ticks);
+            next_tick = next_tick.into_iter().chain(wheel.next()).min();
+
+            if timers.is_empty() {
+                timers = taken;
+            } else if !taken.is_empty() {
+                timers.extend(taken);
+                is_sorted = false;
+            }
+        }
+
+        if !is_sorted {
+            timers.sort_by_key(|timer| timer.at);
+        }
+        let actions = timers.into_iter().map(|timer| timer.action).collect();
+        Due { actions, next: next_tick.and_then(|tick| self.at(tick)) }
+    }
+
+    /// Sweeps the waits, and returns the wake-ups of those that have expired.
+    fn sweep(&self, now: Instant) -> Due {
+        self.deferred.wake_all();
+
+        let node = self.node.get().and_then(Weak::upgrade).map(Node);
+        let mut due = Due { actions: Vec::new(), next: None };
+        self.record_notes(node.as_ref(), &mut |waits| {
+            due.actions.extend(waits.sweep(now).into_iter().map(TimerAction::Wake));
+            if waits.is_sweeping() {
+                due.next = Some(now + SWEEP);
+            }
+        });
+        due
+    }
+
+    /// Does the work of [`Node::record_noted_waits`], and passes the waits of each table to `then` under the same lock.
+    ///
+    /// No actor's record is freed under the lock: a call holds its callee for as long as it has a slot, and the waiting
+    /// actors are dropped afterwards.
+    fn record_notes(&self, node: Option<&Node>, then: &mut dyn FnMut(&mut Waits)) {
+        let mut recorded = Vec::new();
+        for table in self.tables.indices() {
+            let waits = &mut self.tables.at(table).lock().waits;
+            waits.record_notes(&mut |key, note| {
+                let node = node?;
+                let wait = note.to_wait(node, DeadlineKey::Wait { table, key })?;
+                recorded.push((Arc::downgrade(&wait), node.cell(note.actor)?));
+                Some(wait)
+            });
+            then(waits);
+        }
+
+        for (wait, actor) in recorded {
+            awaiting::attach(wait, &*actor);
+        }
+    }
+
     /// Converts a tick to a time. Returns `None` if that would overflow.
     fn at(&self, tick: u64) -> Option<Instant> {
         self.epoch.checked_add(Duration::from_millis(tick))
@@ -204,19 +291,8 @@ impl Node {
     }
 
     /// Adds the waits that are only [noted](awaiting::Note) to the records of their actors.
-    ///
-    /// No actor's record is freed under the lock: a call holds its callee for as long as it has a slot, and the waiting
-    /// actors are dropped afterwards.
     pub(crate) fn record_noted_waits(&self) {
-        let mut recorded = Vec::new();
-        self.timers().shared.set.lock().waits.record_notes(&mut |slot, note| {
-            let wait = note.to_wait(self, DeadlineKey::Wait(slot))?;
-            recorded.push((Arc::downgrade(&wait), self.cell(note.actor)?));
-            Some(wait)
-        });
-        for (wait, actor) in recorded {
-            awaiting::attach(wait, &*actor);
-        }
+        self.timers().shared.record_notes(Some(self), &mut |_| ());
     }
 
     pub(crate) fn set_timer(&self, at: Instant, ring: TimerAction) -> TimerKey {

@@ -1,4 +1,4 @@
-//! The senders that wait for room in the queues of routers.
+//! The senders that wait for room in the queues of routers, or in a lane of the transport.
 //!
 //! Senders are woken in order of arrival, and then check for room themselves. A woken sender holds no lock, because its
 //! future can be kept without being polled. The next sender that is woken then overtakes it.
@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use crate::ordered::OrdMap;
 use crate::panics::wake;
 
+/// A queue of senders that wait for room, and are woken a few at a time.
 #[derive(Debug, Default)]
-pub(super) struct WaitList {
+pub struct WaitList {
     /// The senders that have not been woken, by their number.
     wakers: Mutex<OrdMap<u64, Waker>>,
     next_number: AtomicU64,
@@ -35,7 +36,7 @@ impl WaitList {
     }
 
     /// Waits until `has_room` holds. Its argument is the number of other senders for which this one must leave room.
-    pub(super) async fn wait_until(&self, has_room: &(dyn Fn(usize) -> bool + Sync)) {
+    pub async fn wait_until(&self, has_room: &(dyn Fn(usize) -> bool + Sync)) {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let mut ahead = self.len.fetch_add(1, Ordering::Relaxed);
         let _waiter = Waiter { list: self, number };
@@ -56,7 +57,7 @@ impl WaitList {
     }
 
     /// Wakes up to `count` senders.
-    pub(super) fn wake_first(&self, count: usize) {
+    pub fn wake_first(&self, count: usize) {
         // A sender is counted before it checks for room, so either it sees the room, or it is seen here.
         for _ in 0..count.min(self.len()) {
             let Some((_, waker)) = self.wakers.lock().pop_first() else { return };
@@ -66,7 +67,7 @@ impl WaitList {
 
     /// Wakes senders for as long as room stays unused, or until a later call takes over. The batches begin with one
     /// sender and double, so few senders are woken in vain.
-    pub(super) async fn wake_while(&self, has_room: &(dyn Fn() -> bool + Sync)) {
+    pub async fn wake_while(&self, has_room: &(dyn Fn() -> bool + Sync)) {
         let sweep = self.sweep_count.fetch_add(1, Ordering::Relaxed) + 1;
         let mut count = 1_usize;
         while self.has_sleepers() {
@@ -79,7 +80,8 @@ impl WaitList {
         }
     }
 
-    fn has_sleepers(&self) -> bool {
+    /// Whether any sender has yet to be woken.
+    pub fn has_sleepers(&self) -> bool {
         self.len() > 0 && !self.wakers.lock().is_empty()
     }
 }

@@ -240,6 +240,46 @@ async fn a_call_that_was_polled_and_then_stored_is_not_part_of_a_cycle() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_wait_that_closes_a_cycle_of_old_waits_is_reported_as_soon() {
+    let node = node("a@h");
+    let [first, second, last] = [runner(&node).await, runner(&node).await, runner(&node).await];
+    let callee = first.clone();
+    last.run(job(async move {
+        sleep(5 * SOON).await;
+        call(callee, HOUR).await;
+    }))
+    .unwrap();
+    second.run(job(call(last, HOUR))).unwrap();
+    first.run(job(call(second, HOUR))).unwrap();
+
+    sleep(5 * SOON).await;
+    assert!(!has_problem(&node, "WaitCycle"));
+    sleep(SOON).await;
+    assert!(has_problem(&node, "WaitCycle"));
+}
+
+/// The cycle closes when an actor awaits a call that it had stored, so no wait is new.
+#[tokio::test(start_paused = true)]
+async fn a_cycle_that_forms_among_old_waits_is_reported() {
+    let node = node("a@h");
+    let [one, other] = [runner(&node).await, runner(&node).await];
+    let callee = other.clone();
+    let store = async move {
+        let mut stored = callee.total().timeout(HOUR).send();
+        assert!(poll_fn(|cx| Poll::Ready(Pin::new(&mut stored).poll(cx))).await.is_pending());
+        sleep(5 * SOON).await;
+        stored.await
+    };
+    other.run(job(call(one.clone(), HOUR))).unwrap();
+    one.run(job(store)).unwrap();
+
+    sleep(4 * SOON).await;
+    assert!(!has_problem(&node, "WaitCycle"));
+    sleep(6 * SOON).await;
+    assert!(has_problem(&node, "WaitCycle"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_call_is_no_wait_after_its_answer_or_in_another_task() {
     let node = node("a@h");
     let [caller, callee] = [runner(&node).await, runner(&node).await];

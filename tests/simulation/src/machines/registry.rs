@@ -189,6 +189,7 @@ impl Node {
                     self.table.insert(group, members);
                 }
                 Ok(groups::Event::Closed(group)) => drop(self.table.remove(&group)),
+                Ok(groups::Event::Changed { monitors, .. }) if monitors.is_empty() => {}
                 Ok(groups::Event::Changed { group, pid, change, monitors }) => {
                     outputs.push(Output::Event(Event::Group { group, pid, change, monitors }));
                 }

@@ -10,10 +10,12 @@ use std::time::Duration;
 use pin_project_lite::pin_project;
 use tokio::time::Instant;
 
-use super::waits::{Caller, WAIT_MIN};
-use super::{TimerAction, TimerKey, Timers, saturating_add};
+use super::waits::{Caller, WAIT_MIN, WaitKey};
+use super::wheel::WheelKey;
+use super::{Timer, TimerAction, TimerKey, Timers, saturating_add};
 use crate::diagnostics::awaiting::{Note, Wait};
 use crate::node::Node;
+use crate::node::per_thread::ThreadIndex;
 
 /// A deadline may fire late by its timeout divided by this number, and by at most 64 ms. The slack lets consecutive
 /// deadlines share a tick.
@@ -38,8 +40,8 @@ enum When {
 /// Identifies the timer of a [`Deadline`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum DeadlineKey {
-    Timer(TimerKey),
-    Wait(usize),
+    Timer { table: ThreadIndex, key: WheelKey },
+    Wait { table: ThreadIndex, key: WaitKey },
 }
 
 impl Deadline {
@@ -70,22 +72,17 @@ impl Deadline {
 
     /// Returns `Ready` if the deadline has passed. Otherwise, the task is woken when it passes.
     pub(crate) fn poll(&mut self, timers: &Timers, cx: &mut Context<'_>) -> Poll<()> {
-        let key = match (&self.when, &self.set) {
+        let key = match (&self.when, self.set) {
             (When::AfterFirstPoll(timeout), None) => {
-                let begun = timers.shared.set.lock().waits.begin(*timeout, cx.waker().clone());
-                let (slot, is_first) = begun;
-                if is_first {
-                    timers.wake_task();
-                }
-                DeadlineKey::Wait(slot)
+                timers.begin_wait(Caller::Unknown, *timeout, cx.waker().clone())
             }
-            (When::AfterFirstPoll(_), Some(DeadlineKey::Wait(slot))) => {
-                let expires_at = timers.shared.set.lock().waits.renew(*slot, cx.waker());
+            (When::AfterFirstPoll(_), Some(DeadlineKey::Wait { table, key })) => {
+                let expires_at = timers.lock(table).waits.renew(key, cx.waker());
                 return poll_expired(expires_at);
             }
-            (When::At { at, .. }, Some(DeadlineKey::Timer(key))) => {
-                if let Some(TimerAction::Wake(waker)) =
-                    timers.shared.set.lock().wheel.find_mut(*key)
+            (When::At { at, .. }, Some(DeadlineKey::Timer { table, key })) => {
+                if let Some(Timer { action: TimerAction::Wake(waker), .. }) =
+                    timers.lock(table).wheel.find_mut(key)
                 {
                     waker.clone_from(cx.waker());
                 }
@@ -93,9 +90,11 @@ impl Deadline {
             }
             (When::At { at, granule_ms }, _) => {
                 let tick = timers.tick(*at).next_multiple_of(*granule_ms);
-                DeadlineKey::Timer(timers.set_tick(tick, TimerAction::Wake(cx.waker().clone())))
+                let timer = Timer { at: *at, action: TimerAction::Wake(cx.waker().clone()) };
+                let TimerKey { table, key } = timers.set_tick(tick, timer);
+                DeadlineKey::Timer { table, key }
             }
-            (When::AfterFirstPoll(_), Some(DeadlineKey::Timer(_))) => return Poll::Ready(()),
+            (When::AfterFirstPoll(_), Some(DeadlineKey::Timer { .. })) => return Poll::Ready(()),
         };
         self.set = Some(key);
         Poll::Pending
@@ -112,19 +111,14 @@ impl Deadline {
     ) -> bool {
         let (When::AfterFirstPoll(timeout), None) = (&self.when, &self.set) else { return false };
         let Some(caller) = note().map(Caller::Noted) else { return false };
-        let waker = waker.clone();
-        let (slot, is_first) = timers.shared.set.lock().waits.begin_for(caller, *timeout, waker);
-        if is_first {
-            timers.wake_task();
-        }
-        self.set = Some(DeadlineKey::Wait(slot));
+        self.set = Some(timers.begin_wait(caller, *timeout, waker.clone()));
         true
     }
 
     /// Removes the note. Returns the wait that it has become, if any.
     pub(crate) fn take_noted(&self, timers: &Timers) -> Option<Arc<Wait>> {
-        let Some(DeadlineKey::Wait(slot)) = self.set else { return None };
-        match timers.shared.set.lock().waits.take_caller(slot)? {
+        let Some(DeadlineKey::Wait { table, key }) = self.set else { return None };
+        match timers.lock(table).waits.take_caller(key)? {
             Caller::Recorded(wait) => Some(wait),
             Caller::Unknown | Caller::Noted(_) => None,
         }
@@ -139,8 +133,8 @@ impl Deadline {
     #[inline]
     pub(crate) fn cancel(&mut self, timers: &Timers) {
         match self.set.take() {
-            Some(DeadlineKey::Timer(key)) => drop(timers.cancel(key)),
-            Some(DeadlineKey::Wait(slot)) => timers.shared.set.lock().waits.end(slot),
+            Some(DeadlineKey::Timer { table, key }) => drop(timers.cancel(TimerKey { table, key })),
+            Some(DeadlineKey::Wait { table, key }) => timers.lock(table).waits.end(key),
             None => {}
         }
     }
@@ -148,15 +142,26 @@ impl Deadline {
 
 impl Timers {
     /// Returns the waker with which a deadline was last polled. After its cancellation, this may be another's waker.
-    pub(crate) fn waker_of(&self, key: DeadlineKey) -> Option<Waker> {
-        let mut set = self.shared.set.lock();
-        match key {
-            DeadlineKey::Wait(slot) => set.waits.waker(slot).cloned(),
-            DeadlineKey::Timer(key) => match set.wheel.find_mut(key)? {
-                TimerAction::Wake(waker) => Some(waker.clone()),
-                TimerAction::Timer(..) | TimerAction::Run(_) => None,
-            },
+    pub(crate) fn waker_of(&self, deadline: DeadlineKey) -> Option<Waker> {
+        match deadline {
+            DeadlineKey::Wait { table, key } => self.lock(table).waits.waker(key),
+            DeadlineKey::Timer { table, key } => {
+                match &self.lock(table).wheel.find_mut(key)?.action {
+                    TimerAction::Wake(waker) => Some(waker.clone()),
+                    TimerAction::Timer(..) | TimerAction::Run(_) => None,
+                }
+            }
         }
+    }
+
+    #[inline]
+    fn begin_wait(&self, caller: Caller, timeout: Duration, waker: Waker) -> DeadlineKey {
+        let table = self.shared.tables.index_here();
+        let (key, is_first) = self.lock(table).waits.begin(caller, timeout, waker);
+        if is_first {
+            self.wake_task();
+        }
+        DeadlineKey::Wait { table, key }
     }
 }
 

@@ -36,7 +36,9 @@ const SUSPEND_MAX: Duration = Duration::from_secs(10);
 
 /// Tasks that are about to be woken.
 #[derive(Debug, Default)]
-pub(super) struct DeferredWakes(Mutex<Waiting>);
+pub(super) struct DeferredWakes {
+    waiting: Mutex<Waiting>,
+}
 
 #[derive(Debug, Default)]
 struct Waiting {
@@ -50,7 +52,7 @@ impl Timers {
     pub(crate) fn wake_batched(&self, wakers: Vec<Waker>) {
         let since = Instant::now();
         {
-            let mut waiting = self.shared.deferred.0.lock();
+            let mut waiting = self.shared.deferred.waiting.lock();
             if waiting.suspended_until.is_some_and(|until| since < until) {
                 drop(waiting);
                 for waker in wakers {
@@ -68,7 +70,7 @@ impl Timers {
 
 impl DeferredWakes {
     pub(super) fn wake_all(&self) {
-        let wakers = std::mem::take(&mut self.0.lock().wakers);
+        let wakers = std::mem::take(&mut self.waiting.lock().wakers);
         for waker in wakers {
             wake(waker);
         }
@@ -79,7 +81,7 @@ impl DeferredWakes {
         let waited = now.saturating_duration_since(since);
         if waited > LATE {
             let suspend_for = waited.saturating_mul(SUSPEND_FACTOR).min(SUSPEND_MAX);
-            self.0.lock().suspended_until = now.checked_add(suspend_for);
+            self.waiting.lock().suspended_until = now.checked_add(suspend_for);
         }
     }
 }

@@ -24,9 +24,9 @@ pub(super) struct Wheel<T> {
     len: usize,
 }
 
-/// Identifies a timer that is set.
+/// Identifies a timer within its wheel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TimerKey {
+pub(crate) struct WheelKey {
     tick: u64,
     slot: usize,
 }
@@ -39,7 +39,7 @@ impl<T> Default for Wheel<T> {
 
 impl<T> Wheel<T> {
     /// Sets a timer, due no earlier than the next tick. Returns its key, and whether the timer task must be woken.
-    pub(super) fn set(&mut self, tick: u64, timer: T) -> (TimerKey, bool) {
+    pub(super) fn set(&mut self, tick: u64, timer: T) -> (WheelKey, bool) {
         let tick = tick.max(self.passed + 1);
         let slot = self.ticks.entry(tick).or_default().insert(timer);
         self.len += 1;
@@ -47,11 +47,11 @@ impl<T> Wheel<T> {
         if is_first {
             self.awaited = Some(tick);
         }
-        (TimerKey { tick, slot }, is_first)
+        (WheelKey { tick, slot }, is_first)
     }
 
     /// Cancels a timer, unless it was due and has been taken.
-    pub(super) fn cancel(&mut self, key: TimerKey) -> Option<T> {
+    pub(super) fn cancel(&mut self, key: WheelKey) -> Option<T> {
         let timers = self.ticks.get_mut(&key.tick)?;
         let timer = timers.try_remove(key.slot)?;
         self.len -= 1;
@@ -82,13 +82,13 @@ impl<T> Wheel<T> {
     pub(super) fn take_all(&mut self, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
         let keys = self.ticks.iter().flat_map(|(&tick, timers)| {
             let slots = timers.iter().filter(|(_, timer)| is_wanted(timer));
-            slots.map(move |(slot, _)| TimerKey { tick, slot })
+            slots.map(move |(slot, _)| WheelKey { tick, slot })
         });
         let keys: Vec<_> = keys.collect();
         keys.into_iter().filter_map(|key| self.cancel(key)).collect()
     }
 
-    pub(super) fn find_mut(&mut self, key: TimerKey) -> Option<&mut T> {
+    pub(super) fn find_mut(&mut self, key: WheelKey) -> Option<&mut T> {
         self.ticks.get_mut(&key.tick)?.get_mut(key.slot)
     }
 
