@@ -14,6 +14,7 @@ pub mod reading;
 pub mod report;
 pub mod subscriptions;
 pub mod tree;
+mod window;
 
 use std::fmt;
 use std::time::Duration;

@@ -13,7 +13,7 @@ use crate::receiver::Receiver;
 mod attempt;
 mod identify;
 
-use attempt::{Attempt, AttemptError};
+use attempt::{Attempt, AttemptError, Pace};
 pub(crate) use identify::identify;
 
 /// Waits for a session with `node`, and dials the node unless a dial is in progress. The dial goes to `address`, which
@@ -163,6 +163,7 @@ impl<R: Receiver> DialLoop<R> {
         };
         let mut pauses = RetryPolicy::CONNECT.pauses();
         let mut last = ConnectError::Timeout(self.node.clone());
+        let mut pace = Pace::Together;
         while Instant::now() < deadline {
             let id = self.hub.settings.random();
             match self.hub.next_step(&self.node, id) {
@@ -170,13 +171,17 @@ impl<R: Receiver> DialLoop<R> {
                 Step::Done => continue,
                 Step::Wait => {}
                 Step::Dial(key, abandoned) => {
-                    let tried = Attempt::new(&self.hub, &self.node, key).drive(address, abandoned);
-                    match timeout_at(deadline, tried).await {
+                    let attempt = Attempt::new(&self.hub, &self.node, key);
+                    match timeout_at(deadline, attempt.drive(address, pace, abandoned)).await {
                         Ok(Ok(())) => continue,
                         Ok(Err(AttemptError::Refused(error))) => return failed(error, true),
                         Ok(Err(AttemptError::Permanent(error))) => return failed(error, false),
                         Ok(Err(AttemptError::OtherNode(error))) => return Some(error),
                         Ok(Err(AttemptError::Transient(error))) => last = error,
+                        Ok(Err(AttemptError::LaneFailed(error))) => {
+                            last = error;
+                            pace = Pace::OneByOne;
+                        }
                         Ok(Err(AttemptError::Abandoned)) => {}
                         Err(_) => return failed(ConnectError::Timeout(self.node.clone()), false),
                     }

@@ -27,14 +27,22 @@ mod tests;
 
 /// The soft limit of a lane: the number of buffered bytes above which casts are refused.
 ///
-/// Requests, such as calls and spawns, and their replies are counted separately against the same number, so casts and requests cannot
-/// starve each other. A request that finds its limit reached waits for room.
+/// Requests, such as calls and spawns, and their replies are counted separately against the same number, and so is replication, so that none
+/// of the three can starve another. A request that finds its limit reached waits for room.
 ///
 /// The batch that is being written does not count. If it did, senders would stall while a full batch is written, and
 /// the writer would stall while the next one fills. With 512 KiB, both batches together fit into the cache of one core.
 /// On a core with 1 MiB of cache, limits of 256 KiB and 1 MiB are a tenth slower for small casts, and 4 MiB is a fifth
 /// slower.
 pub const LANE_BYTES_SOFT: usize = 512 << 10;
+
+/// The number of buffered bytes of replication above which its larger batches are refused. The program's messages wait behind
+/// these bytes, so it is less than their own limit. The rest of [`LANE_BYTES_SOFT`] is left for small batches, so that the copy
+/// of a cache delays no acknowledgement and no change of a name.
+const BACKGROUND_BYTES_SOFT: usize = LANE_BYTES_SOFT / 2;
+
+/// The size in bytes up to which a batch of replication is small. A cache's report about 100 replicas fits.
+const SMALL_BATCH_BYTES_MAX: usize = 4 << 10;
 
 /// The hard limit of a lane: the number of unwritten bytes above which the session ends with `Overflow`. Signals, such as
 /// exits, cannot be refused. A peer that lets 64 MiB of them pile up is not keeping up.
@@ -68,6 +76,8 @@ struct Buffer {
     casts: UnconfirmedCasts,
     /// The number of buffered bytes that belong to requests.
     request_bytes: usize,
+    /// The number of buffered bytes that belong to replication.
+    background_bytes: usize,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
     /// The sequence number of the open frame, or of the next frame if none is open.
@@ -165,6 +175,8 @@ impl Lane {
         }
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
+        } else if envelope.is_background() {
+            buffer.admit_background(envelope.len())?;
         } else {
             buffer.admit(urgency, envelope.len())?;
         }
@@ -233,6 +245,7 @@ impl Lane {
         buffer.phase = Phase::Closed;
         buffer.bytes = Vec::new();
         buffer.request_bytes = 0;
+        buffer.background_bytes = 0;
         buffer.open_frame = None;
         drop(buffer);
 
@@ -310,6 +323,7 @@ impl Lane {
             buffer.end_frame();
             std::mem::swap(&mut buffer.bytes, batch);
             buffer.in_flight = batch.len();
+            buffer.background_bytes = 0;
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
             let senders = std::mem::take(&mut buffer.senders);
             drop(buffer);
@@ -353,7 +367,7 @@ impl Lane {
 
 impl Buffer {
     fn has_room_for_casts(&self) -> bool {
-        self.bytes.len() - self.request_bytes < LANE_BYTES_SOFT
+        self.bytes.len() - self.request_bytes - self.background_bytes < LANE_BYTES_SOFT
     }
 
     fn admit_request(&mut self, bytes: usize) -> Result<(), AppendError> {
@@ -363,6 +377,18 @@ impl Buffer {
 
         self.admit(Urgency::Forced, bytes)?;
         self.request_bytes += bytes;
+        Ok(())
+    }
+
+    fn admit_background(&mut self, bytes: usize) -> Result<(), AppendError> {
+        let is_small = bytes <= SMALL_BATCH_BYTES_MAX;
+        let limit = if is_small { LANE_BYTES_SOFT } else { BACKGROUND_BYTES_SOFT };
+        if self.phase == Phase::Open && self.background_bytes >= limit {
+            return Err(AppendError::Overloaded);
+        }
+
+        self.admit(Urgency::Forced, bytes)?;
+        self.background_bytes += bytes;
         Ok(())
     }
 

@@ -39,7 +39,10 @@ pub(crate) async fn drive_listener<R: Receiver>(hub: Arc<Hub<R>>) {
         tokio::select! {
             biased;
             () = &mut stopped => return,
-            _ = report_timer.tick() => hub.refusals.report(),
+            _ = report_timer.tick() => {
+                hub.refusals.report();
+                hub.check_descriptors();
+            }
             () = hub.clock.sleep_until(hub.deadline()) => {
                 hub.handle(Input::Elapsed);
             }

@@ -404,6 +404,7 @@ pub(crate) async fn drive_session<R: Receiver>(
         }
     }
     tracing::debug!(peer = %delivery.peer.node, incarnation = %delivery.peer.incarnation, "session up");
+    delivery.hub.check_descriptors();
     delivery.hub.announce(&delivery.peer.node, delivery.key);
     let negotiated = agreement.pulses;
     let wanted = *delivery.hub.settings.pulse.lock();

@@ -58,6 +58,9 @@ impl Cache {
     /// The actor receives a [`CacheChanged`] for every later change, with no gap or duplicate after the returned entries.
     /// If it lets too many events queue up, it receives [`CacheLagged`] instead. The watch ends when the actor exits.
     ///
+    /// The first few watches of a prefix scan the whole cache. After them, the cache keeps its keys sorted, as for
+    /// [`Cache::prefix`], and a watch costs only as much as its entries.
+    ///
     /// # Errors
     /// `NoProc`, `TooManyWatches` and `NotOpen`; nothing is watched.
     pub fn watch(

@@ -14,8 +14,9 @@ use super::wire::{SHORT, Short, WANT, Want, send};
 /// Asks relays for the operations of replicas that are not connected, and cancels the requests for those that are.
 pub(super) fn request(now: Duration, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
     let mut wants = Vec::new();
+    let direct = peers.direct();
     for (local_index, replica) in store.replicas().iter().filter(|it| it.0 != store.me()) {
-        if peers.is_direct(local_index) {
+        if direct.contains(&local_index) {
             wants.extend(replica.inflow.relay().map(|relay| (local_index, relay.clone(), false)));
             continue;
         }

@@ -185,7 +185,7 @@ impl Sender<'_> {
             found: OrdSet::new(),
             list: None,
             parts: parts_at_once(more.keys),
-            readers: Readers::default(),
+            readers: Readers::with_growing_windows(),
         });
         sync.readers.add(from.clone(), after);
         self.outgoing_syncs.by_peer.insert(from.clone(), sync);

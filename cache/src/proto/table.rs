@@ -29,6 +29,10 @@ const PART_BITS: u32 = 8;
 /// The number of parts in a table.
 pub const PARTS: usize = 1 << PART_BITS;
 
+/// How often a prefix is searched by a scan before the sorted index is built. Building it costs about as much as these scans,
+/// and it slows down every later write, which a cache with a few watches should not pay for.
+const PREFIX_SCANS_MAX: usize = 8;
+
 /// The hash of a key, which replicas send each other.
 #[must_use]
 pub fn hash(key: &[u8]) -> u64 {
@@ -63,13 +67,15 @@ pub struct Table {
     idle: OnceLock<Idle>,
     /// Set once a caller has asked for keys in order.
     order: OnceLock<Order>,
+    /// How often entries have been searched by a prefix other than the empty one.
+    prefix_search_count: AtomicUsize,
 }
 
 impl Default for Table {
     fn default() -> Self {
         let parts = (0..PARTS).map(|_| RwLock::default()).collect();
-        let (emptied, len, bound, idle, order) = Default::default();
-        Self { parts, emptied, len, bound, idle, order }
+        let (emptied, len, bound, idle, order, prefix_search_count) = Default::default();
+        Self { parts, emptied, len, bound, idle, order, prefix_search_count }
     }
 }
 
@@ -272,9 +278,15 @@ impl Table {
         self.read_all(self.keep_order().range(keys))
     }
 
-    /// The entries whose keys start with `prefix`, in no particular order. Unlike [`Table::range`], this never sorts.
+    /// The entries whose keys start with `prefix`, in no particular order. Unlike [`Table::range`], this sorts all keys only
+    /// once it has been called several times.
     #[must_use]
     pub fn with_prefix(&self, prefix: &[u8]) -> Vec<Entry> {
+        if !prefix.is_empty() && self.prefix_search_count.fetch_add(1, Relaxed) == PREFIX_SCANS_MAX
+        {
+            self.keep_order();
+        }
+
         if let Some(order) = self.order.get().filter(|order| order.is_ready()) {
             let behind = key_behind(prefix);
             let end = behind.as_deref().map_or(End::Unbounded, End::Excluded);
@@ -315,5 +327,21 @@ impl Table {
 impl fmt::Debug for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Table").field("len", &self.len()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_repeated_searches_by_a_prefix_build_the_index() {
+        let table = Table::default();
+        for _ in 0..PREFIX_SCANS_MAX {
+            assert!(table.with_prefix(b"").is_empty() && table.with_prefix(b"a").is_empty());
+        }
+        assert!(table.order.get().is_none());
+        assert!(table.with_prefix(b"a").is_empty());
+        assert!(table.order.get().is_some_and(Order::is_ready));
     }
 }

@@ -25,19 +25,19 @@ pub(super) struct Watches {
     all: Subscriptions<Keys>,
     /// The lengths of the prefixes that are or were watched.
     sizes: OrdSet<usize>,
-    /// The watches whose snapshots are being collected, each with the changes buffered in the meantime.
-    held: OrdMap<u64, Changes>,
-    /// The backoff of each watch that was sent a snapshot.
-    pauses: OrdMap<u64, Pause>,
+    /// The latest snapshot of each watch.
+    snapshots: OrdMap<u64, LatestSnapshot>,
     /// When the lagging subscribers were last checked.
     checked_at: Duration,
 }
 
-/// The backoff before a subscriber can get another snapshot.
-#[derive(Debug, Clone, Copy, Default)]
-struct Pause {
-    length: Duration,
-    until: Duration,
+#[derive(Debug, Default)]
+struct LatestSnapshot {
+    /// Set while the snapshot is being collected: the changes that were made in the meantime.
+    held: Option<Changes>,
+    /// The backoff before the subscriber can get another snapshot, and when it ends.
+    pause: Duration,
+    next_at: Duration,
 }
 
 /// The latest entries of keys that have changed.
@@ -53,56 +53,64 @@ impl Watches {
 
     pub(super) fn remove(&mut self, watch: u64) -> bool {
         let is_removed = self.all.remove(watch);
-        self.tidy();
+        self.snapshots.remove(&watch);
+        if self.all.is_empty() {
+            self.sizes.clear();
+        }
         is_removed
     }
 
     /// Removes the watches of an actor that has exited.
     pub(super) fn forget(&mut self, subscriber: &AnyPid) {
-        self.all.forget(subscriber);
-        self.tidy();
+        for watch in self.all.numbers_of(subscriber) {
+            self.remove(watch);
+        }
     }
 
     /// Starts buffering the changes of a watch.
     pub(super) fn hold(&mut self, watch: u64) {
-        if self.all.get(watch).is_some() {
-            self.all.catch_up(watch);
-            self.held.insert(watch, Changes::new());
-            let now = self.checked_at;
-            let pause = self.pauses.entry(watch).or_default();
-            let is_slow = now < pause.until + pause.length;
-            let policy = RetryPolicy::REDELIVER;
-            pause.length = if is_slow { policy.pause_after(pause.length) } else { policy.first };
-            pause.until = now + pause.length;
+        if self.all.get(watch).is_none() {
+            return;
         }
+        self.all.catch_up(watch);
+        let snapshot = self.snapshots.entry(watch).or_default();
+        snapshot.held = Some(Changes::new());
+
+        let now = self.checked_at;
+        let is_slow = now < snapshot.next_at + snapshot.pause;
+        let policy = RetryPolicy::REDELIVER;
+        snapshot.pause = if is_slow { policy.pause_after(snapshot.pause) } else { policy.first };
+        snapshot.next_at = now + snapshot.pause;
     }
 
     /// Buffers a change. Returns `false` if this watch is not buffering.
     pub(super) fn keep(&mut self, watch: u64, key: &Arc<[u8]>, entry: Option<&Entry>) -> bool {
-        let held = self.held.get_mut(&watch);
-        held.map(|held| held.insert(Arc::clone(key), entry.cloned())).is_some()
+        let Some(held) = self.held_mut(watch) else { return false };
+        held.insert(Arc::clone(key), entry.cloned());
+        true
     }
 
     /// Takes up to `most` buffered changes. If there are fewer, buffering ends.
     pub(super) fn release(&mut self, watch: u64, most: usize) -> Changes {
-        let Some(held) = self.held.get_mut(&watch) else { return Changes::new() };
-        if held.len() < most {
-            return self.held.remove(&watch).unwrap_or_default();
+        match self.held_mut(watch) {
+            Some(held) if held.len() >= most => {
+                std::iter::from_fn(|| held.pop_first()).take(most).collect()
+            }
+            Some(_) | None => self.end_buffering(watch).unwrap_or_default(),
         }
-        std::iter::from_fn(|| held.pop_first()).take(most).collect()
     }
 
     /// Takes all buffered changes, and keeps buffering later ones.
     pub(super) fn take_held(&mut self, watch: u64) -> Changes {
-        self.held.get_mut(&watch).map(std::mem::take).unwrap_or_default()
+        self.held_mut(watch).map(std::mem::take).unwrap_or_default()
     }
 
-    fn tidy(&mut self) {
-        self.held.retain(|watch, _| self.all.get(*watch).is_some());
-        self.pauses.retain(|watch, _| self.all.get(*watch).is_some());
-        if self.all.is_empty() {
-            self.sizes.clear();
-        }
+    fn held_mut(&mut self, watch: u64) -> Option<&mut Changes> {
+        self.snapshots.get_mut(&watch)?.held.as_mut()
+    }
+
+    fn end_buffering(&mut self, watch: u64) -> Option<Changes> {
+        self.snapshots.get_mut(&watch)?.held.take()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -125,7 +133,7 @@ impl Watches {
 
     /// Marks a watch as lagging.
     pub(super) fn lag(&mut self, watch: u64) {
-        self.held.remove(&watch);
+        self.end_buffering(watch);
         self.all.lag(watch);
     }
 
@@ -133,7 +141,8 @@ impl Watches {
     pub(super) fn lagging(&mut self, now: Duration) -> Option<Vec<u64>> {
         let mut lagging = self.all.lagging(now)?;
         self.checked_at = now;
-        lagging.retain(|watch| self.pauses.get(watch).is_none_or(|pause| pause.until <= now));
+        lagging
+            .retain(|watch| self.snapshots.get(watch).is_none_or(|latest| latest.next_at <= now));
         Some(lagging)
     }
 

@@ -33,10 +33,7 @@ const LISTS_MAX: usize = 32;
 
 /// Limits the names to a quarter of the process's file descriptors, leaving the rest for sessions and files.
 pub(super) fn names_max() -> usize {
-    let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    let soft = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
-    let soft = soft.and_then(|limits| limits.split_whitespace().next()?.parse().ok());
-    NAMES_MAX.min(soft.unwrap_or(DESCRIPTORS_DEFAULT) / 4)
+    NAMES_MAX.min(starlings_transport::descriptors_max().unwrap_or(DESCRIPTORS_DEFAULT) / 4)
 }
 
 /// The registered names, keyed by a number for each connection.

@@ -8,9 +8,17 @@ use starlings_replication::Holding;
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::NodeInstance;
 
+use super::candidates::FEW_NODES;
 use super::shards::Shards;
 use super::wire::{Name, Shard, shard_of};
 use super::{Event, Outbox, State, late};
+
+/// The pause after a broadcast, for each recipient beyond the first [`FEW_NODES`]. The changes that are made meanwhile are sent
+/// together, so a node sends at most about 2,000 messages a second.
+const PAUSE_PER_RECIPIENT: Duration = Duration::from_micros(500);
+
+/// The longest such pause. Calls to a moving shard wait for several of them.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The part of a name that has changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,6 +42,10 @@ impl Machine for State {
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
         if matches!(input, Input::Elapsed) {
+            if now < self.paused_until {
+                return;
+            }
+
             // The shards go first, so that the names send the resulting changes in this same step.
             let due = self.own_kinds_where(|shards| shards.deadline().is_some_and(|at| at <= now));
             for kind in due {
@@ -43,9 +55,13 @@ impl Machine for State {
 
         let mut changes = Vec::new();
         self.names.handle(now, input, &mut changes);
+        self.pause_after_broadcasts(now, &changes);
         self.peers = self.names.facts().own().lacking().count();
         self.settle(now, changes, outbox);
 
+        for kind in self.own_kinds_where(Shards::is_new) {
+            self.with_shards(now, &kind, outbox, Shards::check_introduction);
+        }
         for kind in self.own_kinds_where(Shards::has_offers) {
             self.with_shards(now, &kind, outbox, Shards::close_accepted);
         }
@@ -53,7 +69,8 @@ impl Machine for State {
 
     fn deadline(&self) -> Option<Duration> {
         let shards = self.kinds.values().filter_map(|kind| kind.shards.as_ref()?.deadline());
-        shards.chain(self.names.deadline()).min()
+        let earliest = shards.chain(self.names.deadline()).min()?;
+        Some(earliest.max(self.paused_until))
     }
 
     fn has_left(&self) -> bool {
@@ -80,6 +97,16 @@ impl Machine for State {
 }
 
 impl State {
+    fn pause_after_broadcasts(&mut self, now: Duration, outputs: &names::Outbox) {
+        for output in outputs {
+            if let Output::Send { to, .. } = output {
+                let further = u32::try_from(to.len().saturating_sub(FEW_NODES)).unwrap_or(u32::MAX);
+                let pause = PAUSE_MAX.min(PAUSE_PER_RECIPIENT * further);
+                self.paused_until = self.paused_until.max(now + pause);
+            }
+        }
+    }
+
     /// Reacts to the names that have changed. That can change further names, so it repeats until none does.
     pub(super) fn settle(
         &mut self,
@@ -155,6 +182,9 @@ impl State {
                 let known = self.kinds.entry(key.clone()).or_default();
                 let before = known.candidates.shape();
                 let changed = known.candidates.set(name, self.names.whereis(name));
+                if changed.is_some() {
+                    known.views_due_at = now + known.candidates.view_wait();
+                }
                 let shape = known.candidates.shape();
                 if shape.is_none() && known.shards.is_none() {
                     self.kinds.remove(kind);

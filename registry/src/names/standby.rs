@@ -79,6 +79,15 @@ impl Names {
         self.0.apply(|state, now, _| state.is_in_doubt(now, last, all.iter().map(|(pid, _)| pid)))
     }
 
+    /// Whether all connected nodes have acknowledged this node's candidacies, and have sent their own and their names.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn are_candidacies_known(&self) -> bool {
+        // A node that has just connected owes no acknowledgement until its list of services has arrived.
+        let node = self.0.node();
+        node.is_informed() && Groups::in_scope(node, STANDBYS_SCOPE).is_acknowledged()
+    }
+
     /// The last owner of a free name, if its release said that it has finished.
     #[doc(hidden)]
     #[must_use]

@@ -16,8 +16,8 @@ use super::batch::{Message, take_bytes, take_number};
 use super::feed::Span;
 use super::readers::Have;
 
-/// The number of received bytes after which changes are acknowledged at once. It is a quarter of the bytes that the
-/// sending node may have in flight without an acknowledgement.
+/// The number of received bytes after which changes are acknowledged at once. It is a quarter of the sending node's
+/// smallest window.
 pub const ACK_BYTES: usize = 64 * 1024;
 
 /// The longest time for which an acknowledgement is delayed. It is far below the time after which unacknowledged changes

@@ -83,10 +83,15 @@ impl<T: Ord + Clone> Subscriptions<T> {
 
     /// Removes the subscriptions of a local actor that has exited.
     pub fn forget(&mut self, subscriber: &AnyPid) {
-        let numbers = self.by_subscriber.get(&subscriber.serial()).cloned().unwrap_or_default();
-        for number in numbers {
+        for number in self.numbers_of(subscriber) {
             self.remove(number);
         }
+    }
+
+    /// Returns the subscriptions of a local actor.
+    #[must_use]
+    pub fn numbers_of(&self, subscriber: &AnyPid) -> Vec<u64> {
+        self.by_subscriber.get(&subscriber.serial()).into_iter().flatten().copied().collect()
     }
 
     /// Returns, in order, the subscriptions to notify of a change to a topic. Lagging subscriptions are left out.

@@ -1,7 +1,13 @@
 //! One attempt to establish a session, with all its lanes, at one address.
+//!
+//! The control lane goes first, because its handshake fixes the session. The further lanes are dialled together, so a session
+//! takes the time of two handshakes however many lanes it has.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use starlings_runtime::service::Problem;
 use starlings_runtime::{ConnectError, NodeId};
@@ -19,6 +25,8 @@ use crate::wire::{self, CONTROL_LANE, Refusal};
 pub(super) enum AttemptError {
     /// The same attempt may succeed a moment later.
     Transient(ConnectError),
+    /// One of the lanes that were dialled together has failed.
+    LaneFailed(ConnectError),
     Permanent(ConnectError),
     /// The node has another cookie or protocol version, or does not allow this one.
     Refused(ConnectError),
@@ -28,12 +36,30 @@ pub(super) enum AttemptError {
     Abandoned,
 }
 
+/// How the lanes after the control lane are dialled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    Together,
+    /// For a listener that is short of places, since it first evicts the handshakes of diallers that have several.
+    OneByOne,
+}
+
 /// One dial attempt. Dropping it reports a failure to the hub, unless the attempt has succeeded.
 pub(super) struct Attempt<'a, R: Receiver> {
     hub: &'a Arc<Hub<R>>,
     node: &'a NodeId,
     key: SessionKey,
     has_succeeded: bool,
+}
+
+impl AttemptError {
+    /// Converts the error of a lane that was dialled with others. An eviction during a pipe's own handshake looks permanent.
+    fn of_lane(self) -> Self {
+        match self {
+            Self::Transient(error) | Self::Permanent(error) => Self::LaneFailed(error),
+            Self::LaneFailed(_) | Self::Refused(_) | Self::OtherNode(_) | Self::Abandoned => self,
+        }
+    }
 }
 
 impl<'a, R: Receiver> Attempt<'a, R> {
@@ -45,18 +71,19 @@ impl<'a, R: Receiver> Attempt<'a, R> {
     pub(super) async fn drive(
         mut self,
         address: Option<&str>,
+        pace: Pace,
         abandoned: oneshot::Receiver<()>,
     ) -> Result<(), AttemptError> {
         let result = tokio::select! {
             biased;
-            result = self.dial_lanes(address) => result,
+            result = self.dial_lanes(address, pace) => result,
             _ = abandoned => Err(AttemptError::Abandoned),
         };
         self.has_succeeded = result.is_ok();
         result
     }
 
-    async fn dial_lanes(&self, address: Option<&str>) -> Result<(), AttemptError> {
+    async fn dial_lanes(&self, address: Option<&str>, pace: Pace) -> Result<(), AttemptError> {
         let Some(address) = address else {
             return Err(AttemptError::Permanent(ConnectError::NoAddress(self.node.clone())));
         };
@@ -73,13 +100,32 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         let lanes = agreement.lanes;
         claim.lanes = agreement.named_lanes();
         self.hub.join(self.key, CONTROL_LANE, connection, agreement);
+
+        let mut dials = Vec::new();
         for lane in CONTROL_LANE + 1..lanes {
-            claim.lane = lane;
-            let connection = self.hub.settings.pipe.dial_beside(address, Some(&remote)).await;
-            let mut connection = connection.map_err(|error| self.unreachable(address, error))?;
-            let agreement = self.greet(&claim, &mut connection).await?;
-            self.hub.join(self.key, lane, connection, agreement);
+            let claim = Claim { lane, ..claim.clone() };
+            dials.push(Box::pin(self.join_further_lane(claim, address, &remote)));
         }
+        if pace == Pace::Together {
+            return try_together(dials).await.map_err(AttemptError::of_lane);
+        }
+        for dial in dials {
+            dial.await?;
+        }
+        Ok(())
+    }
+
+    /// Opens a lane to `remote`, the endpoint of the control lane, and adds it to the session.
+    async fn join_further_lane(
+        &self,
+        claim: Claim,
+        address: &str,
+        remote: &str,
+    ) -> Result<(), AttemptError> {
+        let connection = self.hub.settings.pipe.dial_beside(address, Some(remote)).await;
+        let mut connection = connection.map_err(|error| self.unreachable(address, error))?;
+        let agreement = self.greet(&claim, &mut connection).await?;
+        self.hub.join(self.key, claim.lane, connection, agreement);
         Ok(())
     }
 
@@ -221,4 +267,20 @@ impl<R: Receiver> Drop for Attempt<'_, R> {
             self.hub.fail(self.node, self.key);
         }
     }
+}
+
+/// Runs futures concurrently until all have succeeded, or one has failed.
+async fn try_together<E>(
+    mut pending: Vec<impl Future<Output = Result<(), E>> + Unpin>,
+) -> Result<(), E> {
+    poll_fn(|cx| {
+        for mut future in std::mem::take(&mut pending) {
+            match Pin::new(&mut future).poll(cx) {
+                Poll::Ready(outcome) => outcome?,
+                Poll::Pending => pending.push(future),
+            }
+        }
+        if pending.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+    })
+    .await
 }

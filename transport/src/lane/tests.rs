@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use starlings_runtime::{LaneKey, Urgency};
+use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::time::timeout;
 
 use super::{AppendError, LANE_BYTES_HARD, LANE_BYTES_SOFT, Lane, Work};
@@ -96,6 +96,27 @@ async fn soft_limit_refuses_until_the_writer_has_taken_what_waits() {
         AppendError::Overloaded,
         "the next batch is full too"
     );
+}
+
+#[test]
+fn replication_and_casts_leave_each_other_room() {
+    let replicate = |lane: &Lane, bytes| {
+        let mut batch = Envelope::from(vec![7; bytes]);
+        batch.set_background(true);
+        lane.append(LaneKey(2), Urgency::Refusable, &batch)
+    };
+    let lane = Lane::default();
+    while replicate(&lane, 32 << 10).is_ok() {}
+    assert_eq!(replicate(&lane, 100), Ok(()), "a small batch passes the large ones");
+    while replicate(&lane, 4 << 10).is_ok() {}
+    let replicated = lane.queued();
+    assert!(replicated < LANE_BYTES_SOFT + (8 << 10));
+    fill(&lane, Urgency::Refusable);
+    assert!(lane.queued() - replicated > LANE_BYTES_SOFT - ENVELOPE_BYTES_MAX);
+
+    take(&lane);
+    fill(&lane, Urgency::Refusable);
+    assert_eq!(replicate(&lane, 32 << 10), Ok(()));
 }
 
 #[test]

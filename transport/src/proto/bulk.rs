@@ -202,6 +202,11 @@ impl Outgoing {
         self.is_full() || self.streams.get(&key).is_some_and(Stream::is_full)
     }
 
+    /// Whether a batch of replication with this key is refused, so that half of [`BEHIND_BYTES_SOFT`] stays for the program.
+    pub(crate) fn refuses_background(&self, key: u64) -> bool {
+        self.has(key) && self.behind >= BEHIND_BYTES_SOFT / 2
+    }
+
     /// Whether a request has to wait. Remembers if it has.
     pub(crate) fn refuses_request(&mut self) -> bool {
         self.has_refused_request |= self.is_full_for_requests();

@@ -2,8 +2,8 @@
 //!
 //! A connection takes a place before it has authenticated, so unauthenticated clients that send little or nothing can
 //! take all places. A new connection then evicts the oldest handshake of the source that holds the most places. A
-//! dialling node holds one place at a time, so a single source cannot keep it out. Many sources keep others out only if
-//! they connect fast enough to fill all places within [`SPARED`].
+//! dialling node that has been evicted tries again with one place at a time, so a single source cannot keep it out. Many
+//! sources keep others out only if they connect fast enough to fill all places within [`SPARED`].
 //!
 //! No handshake is evicted immediately. A whole cluster that restarts also exceeds the limit, and each of its nodes
 //! finishes within a few milliseconds if it is left alone. An authenticated dialler is never evicted.

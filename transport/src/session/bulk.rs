@@ -97,6 +97,9 @@ impl Bulk {
         if message.is_request() && outgoing.refuses_request() {
             return Err(AppendError::BulkBusy);
         }
+        if message.is_background() && outgoing.refuses_background(key) {
+            return Err(AppendError::Overloaded);
+        }
         if urgency == Urgency::Refusable && outgoing.refuses(key) {
             return Err(AppendError::Overloaded);
         }

@@ -99,6 +99,7 @@ impl State {
         self.detach(node);
 
         self.peers.on_up(now, node);
+        self.peers.arrange_ring(&self.instance);
         self.peers.trim_all(self.store.replicas_mut());
         self.clean_up(now);
     }
@@ -106,6 +107,7 @@ impl State {
     fn on_down(&mut self, now: Duration, node: &NodeInstance, outbox: &mut Outbox) {
         self.detach(node);
         self.peers.on_down(now, node, self.store.context());
+        self.peers.arrange_ring(&self.instance);
         self.cleanup.on_peer_lost(now, self.store.replicas());
 
         self.peers.trim_all(self.store.replicas_mut());
@@ -184,7 +186,8 @@ impl State {
         self.peers.wake_waiting(outbox);
         self.store.forget_loaded(&self.peers);
 
-        let own = self.store.digest(self.sync_receiver.is_syncing());
+        // A mere acknowledgement has no digest to compare with.
+        let own = if digest == 0 { 0 } else { self.store.digest(self.sync_receiver.is_syncing()) };
         self.peers.compare(now, from, own, digest, &self.store);
         self.receiver().request_missing(now, outbox);
         Some(())
@@ -206,7 +209,7 @@ impl State {
         let delta = incoming.decode()?;
         self.writer().apply(now, &delta, outbox);
 
-        self.peers.on_applied(now, from);
+        self.peers.on_applied(now);
         self.peers.trim(delta.local_index, self.store.replicas_mut());
         self.store.forget_loaded(&self.peers);
         Some(())

@@ -1,6 +1,7 @@
 //! Replicas that exchange messages by hand.
 
 mod counters;
+mod many;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -22,7 +22,7 @@ use crate::proto::wire::{
 };
 
 /// The maximum number of sync messages that wait for earlier ones to be processed. It is more than can be in flight at
-/// once.
+/// once: the largest window holds 128 full messages, and each of the 256 parts can end a shorter one.
 const UNREAD_MAX: usize = 1024;
 
 /// A `Part` message, with the bytes that are queued if its processing pauses.

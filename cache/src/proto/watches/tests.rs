@@ -26,7 +26,18 @@ fn changes_that_are_held_back_follow_in_parts() {
     assert!(!watches.keep(watch, &key(1), None));
     watches.hold(watch);
     watches.remove(watch);
-    assert!(!watches.keep(watch, &key(1), None) && watches.pauses.is_empty());
+    assert!(!watches.keep(watch, &key(1), None) && watches.snapshots.is_empty());
+}
+
+#[test]
+fn an_exit_removes_only_the_snapshots_of_its_own_watches() {
+    let (mut watches, watch) = watches();
+    let subscriber = watches.get(watch).unwrap().1.clone();
+    let other = watches.add(Keys::One(vec![1]), subscriber.sibling(2)).unwrap();
+    watches.hold(watch);
+    watches.hold(other);
+    watches.forget(&subscriber);
+    assert!(watches.snapshots.keys().eq([&other]));
 }
 
 /// Goal: a subscriber that never keeps up costs a snapshot a minute, and one that does again is not made to wait.

@@ -27,6 +27,12 @@ impl Machine for State {
         }
 
         let changes = self.facts.changes(now, &input, outbox);
+        if matches!(input, Input::Elapsed)
+            && self.reachability.deadline().is_some_and(|at| at <= now)
+        {
+            // This renews the queries about the owners that are known only through a relay.
+            self.rerank_conflicts(now, outbox);
+        }
         self.reachability.handle(now, &mut self.facts, &input);
         match &input {
             Input::Ended(pid) if pid.instance() == self.me() => {
@@ -34,9 +40,13 @@ impl Machine for State {
             }
             Input::Ended(pid) => self.on_remote_exit(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
-            Input::Up { .. } => self.rerank_conflicts(now, outbox),
+            Input::Up { home, version } => {
+                self.note_version(home.instance(), *version);
+                self.rerank_conflicts(now, outbox);
+            }
             Input::Down(peer) => {
                 self.marks.remove(peer);
+                self.peers_without_requests.remove(peer);
                 self.rerank_conflicts(now, outbox);
             }
             Input::Received { .. } | Input::Refused(_) | Input::Leaving => {}
@@ -133,7 +143,14 @@ impl State {
                 self.handoffs.note_left(&home, &name, fact.is_some());
                 self.news.push(News::Values(name));
             }
-            (MISSED_BY, fact) => self.reachability.on_missed(&mut self.facts, &home, &name, fact),
+            (MISSED_BY, fact) => {
+                // The first request makes this node join relays, and the end of the last one ends them.
+                let was_asked = home.is_gone() || self.reachability.is_asked(&name);
+                self.reachability.on_missed(&mut self.facts, &home, &name, fact);
+                if self.reachability.is_asked(&name) != was_asked {
+                    self.rerank_conflicts(now, outbox);
+                }
+            }
             (SIGHTED_BY, fact) => self.reachability.on_sighted(&home, &name, fact.is_some()),
             (SEEN_BY, value) => {
                 let seen = if let Some(Fact::Seen(seen)) = value { seen } else { Vec::new() };

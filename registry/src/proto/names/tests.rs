@@ -1,3 +1,5 @@
+mod relays;
+
 use std::time::Duration;
 
 use starlings_replication::proto::{Input, Machine as _, Output, batch};

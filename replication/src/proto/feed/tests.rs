@@ -140,6 +140,18 @@ fn a_refused_batch_is_sent_again_and_nothing_else() {
     assert_eq!(copy.facts.len(), 3);
 }
 
+/// Sequence: a batch is accepted, and in later runs the full connection refuses the service's acknowledgements.
+#[test]
+fn the_refusal_of_another_message_takes_back_no_batch() {
+    let mut feed = feed([1]);
+    assert_eq!(feed.sends(NOW).len(), 1);
+    for _ in 0..3 {
+        assert!(feed.sends(NOW).is_empty());
+        feed.on_refused(NOW, &peer("b"));
+    }
+    assert_eq!(feed.deadline(), Some(NOW + RetryPolicy::BACKGROUND.first));
+}
+
 /// Goal: a node that was busy once does not keep a longer retry delay forever.
 #[test]
 fn the_wait_after_a_refusal_is_short_again_when_the_reader_continues() {

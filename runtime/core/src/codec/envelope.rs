@@ -37,6 +37,8 @@ pub struct Envelope {
     is_cast: bool,
     /// See [`Envelope::is_request`].
     is_request: bool,
+    /// See [`Envelope::is_background`].
+    is_background: bool,
     /// Whether it has a value that only some peers can read: see `wire::by_name`.
     pub(crate) has_marked_value: bool,
 }
@@ -99,6 +101,21 @@ impl Envelope {
     #[inline]
     pub(crate) const fn set_request(&mut self, is_request: bool) {
         self.is_request = is_request;
+    }
+
+    /// Whether this is replication traffic that its sender repeats if it is refused. It must not take the room of casts.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_background(&self) -> bool {
+        self.is_background
+    }
+
+    /// Marks this as replication traffic, until it is cleared.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn set_background(&mut self, is_background: bool) {
+        self.is_background = is_background;
     }
 
     /// Returns the buffer at the end of the envelope, to which you can append bytes.
@@ -187,6 +204,7 @@ impl Envelope {
         self.copied.clear();
         self.is_cast = false;
         self.is_request = false;
+        self.is_background = false;
         self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();

@@ -11,6 +11,10 @@ pub const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 /// If those services do not answer, the node continues without their state.
 pub const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// How long a new candidate for a singleton or for shards waits until its peers have acknowledged it. 4 s is a round trip at
+/// the longest delay that an election tolerates. A peer that stays silent for so long is ignored.
+pub const INTRODUCTION_MAX: Duration = Duration::from_secs(4);
+
 /// How long a message through `Via` or `ViaKey` waits while its name or key has no owner.
 pub const OWNER_WAIT_MAX: Duration = CALL_TIMEOUT_DEFAULT;
 

@@ -37,6 +37,8 @@ pub(super) enum Report {
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
+    /// The peers have acknowledged the candidacy for a child's cluster name, or the wait for them has ended.
+    Introduced(ChildKey),
     /// The singleton has finished under another supervisor.
     FinishedElsewhere(ChildKey),
 }
@@ -52,6 +54,7 @@ impl Supervisor {
                 }
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),
+                Report::Introduced(key) => self.on_introduced(key, cx),
                 Report::FinishedElsewhere(key) => {
                     self.handle_input(Input::FinishedElsewhere { key }, cx);
                 }

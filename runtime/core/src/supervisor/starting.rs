@@ -34,7 +34,16 @@ impl Supervisor {
     pub(super) fn start_child_task(&mut self, key: ChildKey, cx: &Cx<Self>) {
         self.update_addresses(key, cx.node());
         self.placements.release(key, &mut self.records);
-        match self.check_elected(key, cx).and_then(|()| self.choose_node(key, cx)) {
+        if let Err(error) = self.check_elected(key, cx) {
+            return self.reports.reporter(key).report(Err(error));
+        }
+        if !self.introduce_before_start(key, cx) {
+            self.place_and_start(key, cx);
+        }
+    }
+
+    pub(super) fn place_and_start(&mut self, key: ChildKey, cx: &Cx<Self>) {
+        match self.choose_node(key, cx) {
             Ok(target) => self.start_on_node(key, target, cx),
             Err(error) => self.reports.reporter(key).report(Err(error)),
         }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, BACKLOGS_SINCE};
+use starlings_registry::proto::names::{self, RELAY_REQUESTS_SINCE};
 use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
 use starlings_runtime::{AnyPid, NodeInstance};
 
@@ -385,7 +385,7 @@ impl<P: Placer> Machine for Node<P> {
             Input::Command(command) => self.on_command(command),
             Input::Received { from, message } => self.on_message(&from, message),
             Input::NodeUp(peer) => {
-                let version = BACKLOGS_SINCE;
+                let version = RELAY_REQUESTS_SINCE;
                 self.cx.up.insert(peer.clone());
                 self.handle_both(&KitInput::Up { home: AnyPid::unbound(peer, 0), version });
             }

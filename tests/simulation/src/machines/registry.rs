@@ -435,7 +435,11 @@ impl Machine for Node {
             Input::NodeUp(peer) => {
                 self.up.insert(peer.clone());
                 let home = AnyPid::unbound(peer, 0);
-                self.both(now, &KitInput::Up { home, version: 1 }, outputs);
+                self.both(
+                    now,
+                    &KitInput::Up { home, version: names::RELAY_REQUESTS_SINCE },
+                    outputs,
+                );
             }
             Input::NodeDown(peer) => {
                 self.up.remove(&peer);

@@ -1,15 +1,16 @@
 //! How many lanes a session has, and how one lane affects the others.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{DownReason, Envelope, LaneKey, Urgency};
+use starlings_runtime::{BoxFuture, DownReason, Envelope, LaneKey, Urgency};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::TransportConfig;
-use crate::pipe::{MemoryNetwork, ReadHalf, WriteHalf};
+use crate::pipe::{Connection, DialError, MemoryNetwork, Pipe, PipeListener, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
 
 /// Goal: a session has the smaller of the two ends' numbers of user lanes, whichever end dials.
@@ -36,6 +37,49 @@ async fn session_has_the_fewer_user_lanes_of_both() {
             assert_eq!(network.connection_count("a", "b"), lanes, "{of_a} and {of_b}");
             all_senders_get_through(&a, &b).await;
         }
+    }
+}
+
+/// Goal: a dialler connects to a listener that has only one place for it.
+/// Method: the pipe fails each dial that begins while another is in progress.
+#[tokio::test(start_paused = true)]
+async fn lanes_are_dialled_one_by_one_after_one_has_failed() {
+    let net = Net::memory();
+    let pipe = Arc::new(Narrow { pipe: net.pipe("a"), place: Arc::default() });
+    let a = Node::start_over(pipe, &net, "a", 1, |_, _| {}).await;
+    let b = Node::start(&net, "b").await;
+    a.connect(&b).await.unwrap();
+    b.sees_up(&a).await;
+    a.talks_to(&b, "hello").await;
+}
+
+#[derive(Debug)]
+struct Narrow {
+    pipe: Arc<dyn Pipe>,
+    place: Arc<Mutex<()>>,
+}
+
+impl Pipe for Narrow {
+    fn check(&self, address: &str) -> Result<(), String> {
+        self.pipe.check(address)
+    }
+
+    fn dial_beside(
+        &self,
+        address: &str,
+        remote: Option<&str>,
+    ) -> BoxFuture<'static, Result<Connection, DialError>> {
+        let place = Arc::clone(&self.place).try_lock_owned();
+        let dial = self.pipe.dial_beside(address, remote);
+        Box::pin(async move {
+            let _place = place.map_err(|_| DialError::Handshake("evicted".to_owned()))?;
+            sleep(Duration::from_millis(1)).await;
+            dial.await
+        })
+    }
+
+    fn listen(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn PipeListener>>> {
+        self.pipe.listen(address)
     }
 }
 

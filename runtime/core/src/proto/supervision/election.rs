@@ -5,6 +5,9 @@
 //! name and the node. A candidate with k others ahead of it is elected, and starts the child, once the name has been free
 //! for k times [`RANK_WAIT`]. The election itself needs no messages.
 //!
+//! A new candidate takes part only once its peers have acknowledged it, because it knows the other candidates by then,
+//! however slow the network is. That wait is its *introduction*.
+//!
 //! The shards (slots) of keyed actors are assigned by the same rules.
 //!
 //! Invariant: if the candidates see the same set of candidates, and see the name become free less than `RANK_WAIT` apart,
@@ -25,12 +28,11 @@ use crate::pid::AnyPid;
 /// How long a candidate waits for each candidate ahead of it. Nodes may detect a silent peer up to 2 s apart.
 pub(crate) const RANK_WAIT: Duration = Duration::from_secs(2);
 
-/// The extra time that all candidates wait if the owner's node was lost. After a connection reset, sessions are
-/// re-established within 250 ms, and the owner reappears with them.
+/// The extra time that all candidates wait if the owner's node was lost. After a connection reset, the owner reappears
+/// within 100 ms and about seven round trips, so 1 s is enough for a round trip of 100 ms.
 pub(crate) const LOST_NODE_WAIT: Duration = Duration::from_secs(1);
 
-/// How long a new candidate waits before it may start the child. Until the other candidates know of the new one, one of
-/// them may also consider itself first.
+/// How long a new candidate waits at least before it may start the child, so that nodes that start together meet first.
 const NEW_CANDIDATE_WAIT: Duration = Duration::from_millis(250);
 
 /// The shortest and longest interval between checks of a free name. The check is repeated because other candidates may
@@ -240,6 +242,13 @@ impl<K: Ord + Copy> Turns<K> {
             candidacy.opens_at = None;
             self.schedule_check(key, Some(now + IN_DOUBT_CHECK_INTERVAL));
         }
+    }
+
+    /// Replaces [`Turns::look`] for a free name during the candidate's introduction. The turns begin only afterwards, or all
+    /// candidates whose turns have passed in the meantime would start at once.
+    pub(crate) fn look_while_new(&mut self, now: Duration, key: K) {
+        self.note_changed(key);
+        self.schedule_check(key, Some(now + LOOK_MAX));
     }
 
     /// Records the observed state of a name, and schedules the next check. Returns whether this supervisor is elected

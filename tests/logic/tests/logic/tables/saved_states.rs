@@ -177,7 +177,7 @@ fn the_owner_rows_of_a_member_that_is_cut_off_are_kept() {
         let (journal, _) = start(&apart).await;
         journal.entries().await.unwrap();
         cut_off(&world, &apart).await;
-        assert_eq!(count_owner_rows(&leader).await, 1);
+        until(DEADLINE, async || count_owner_rows(&leader).await == 1).await.unwrap();
         assert_eq!(leader.tables().remove_abandoned_owners().await.unwrap(), 0);
     });
 }
