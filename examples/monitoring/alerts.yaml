@@ -83,6 +83,18 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.node }} cannot use its database, so saves and locks fail: try `report store` in the shell"}
+      - alert: StarlingsIdempotencyKeysNearLimit
+        # At the limit, all durable actors refuse calls with new keys.
+        expr: starlings_idempotency_keys_bytes >= 0.75 * starlings_idempotency_keys_limit_bytes
+        labels: {severity: warning}
+        annotations: {summary: "Idempotency keys are filling the tables on {{ $labels.node }}: lower `idempotency_secs`, and see `durable forget-keys` in the shell"}
+      - alert: StarlingsRedisNearLimit
+        # The limit is 0 if Redis has no `maxmemory`.
+        expr: >-
+          starlings_store_measurement{name="used_memory_bytes"} >= ignoring(name)
+          0.75 * (starlings_store_measurement{name="max_memory_bytes"} > 0)
+        labels: {severity: warning}
+        annotations: {summary: "The Redis of {{ $labels.node }} is near its `maxmemory`: see `durable list` and `durable forget-keys` in the shell"}
       - alert: StarlingsVoterDown
         # After `reform`, the lost voters are no longer members, so they count as missing instead of down.
         expr: starlings_tables_voters_down > 0 or starlings_tables_voters_missing > 0

@@ -150,6 +150,28 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: a@h}
             exp_annotations: {summary: "a@h is near its container's memory limit: see Memory on its observer page"}
+  # The tables of one node and the Redis of another fill up. A third node's Redis has no limit.
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_idempotency_keys_bytes{node="a@h"}', values: 0+10x10}
+      - {series: 'starlings_idempotency_keys_limit_bytes{node="a@h"}', values: 100x10}
+      - {series: 'starlings_store_measurement{node="b@h",name="used_memory_bytes"}', values: 0+10x10}
+      - {series: 'starlings_store_measurement{node="b@h",name="max_memory_bytes"}', values: 100x10}
+      - {series: 'starlings_store_measurement{node="c@h",name="used_memory_bytes"}', values: 0+10x10}
+      - {series: 'starlings_store_measurement{node="c@h",name="max_memory_bytes"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: StarlingsIdempotencyKeysNearLimit, eval_time: 7m}
+      - alertname: StarlingsIdempotencyKeysNearLimit
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h}
+            exp_annotations: {summary: "Idempotency keys are filling the tables on a@h: lower `idempotency_secs`, and see `durable forget-keys` in the shell"}
+      - {alertname: StarlingsRedisNearLimit, eval_time: 7m}
+      - alertname: StarlingsRedisNearLimit
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: b@h}
+            exp_annotations: {summary: "The Redis of b@h is near its `maxmemory`: see `durable list` and `durable forget-keys` in the shell"}
   # A child with a long backoff crashes once a minute.
   - interval: 1m
     input_series:

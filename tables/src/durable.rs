@@ -65,7 +65,10 @@
 //! Each send counts with the keys of both actors; if only those exceed the limit, the error is `BadMessage`.
 //! Once about 64 MiB wait for one receiver, calls that send to it are
 //! refused, but casts, events, reminders and durable sends never are. The tables keep 256 MiB of idempotency keys and replies, which is
-//! over a million small ones; only hosts with a replica enforce that.
+//! over a million small ones; only hosts with a replica enforce that. They log a warning from three quarters on, the report
+//! `idempotency_keys` shows the size, and [`forget_idempotency_keys`](crate::Tables::forget_idempotency_keys) makes room.
+//!
+//! A node delivers to a few hundred receivers at a time, so a large fan-out leaves room for callers and for other sends.
 //!
 //! A store of 0.1.4 has lower limits until it is [switched](crate::Tables::switch_durable_format). Each actor remembers 4,096 idempotency keys or
 //! 256 KiB, and keeps its messages in an outbox, which calls may fill to 256 KiB, and durable sends to 512 KiB.
@@ -87,7 +90,9 @@ pub(crate) mod copying;
 mod discarding;
 mod embedded;
 mod expiry;
+mod failing;
 mod format;
+mod heads;
 mod idempotency;
 mod in_memory;
 mod inbox;
@@ -96,6 +101,8 @@ mod listing;
 mod loading;
 mod local_calls;
 mod marks;
+mod queue;
+mod receiver;
 mod receiving;
 pub(crate) mod record;
 mod relay;
@@ -103,6 +110,7 @@ mod reminder_replies;
 mod reminder_worker;
 mod reminders;
 pub(crate) mod report;
+mod request_limit;
 mod route;
 mod row_store;
 mod sending;
@@ -140,6 +148,7 @@ pub mod generated {
     pub use super::in_memory::Receipt;
     pub use super::ledger::Answer;
     pub use super::loading::load;
+    pub use super::receiver::Receiver;
     pub use super::reminder_worker::{Codec, DueReminder, Progress, Reminding};
     pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
     pub use super::sending::Sending;
@@ -147,7 +156,6 @@ pub mod generated {
     pub use super::staging::{add_change, decline_if};
     pub use super::sweep::host_task;
     pub use super::turn::end_turn;
-    pub use super::waking::Receiver;
     pub use super::wire::{Occurrence, ReminderId};
 }
 
@@ -168,6 +176,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     const IS_STRICT: bool = false;
 
     /// For how many seconds an idempotency key is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
+    /// A change does not affect the keys that are already stored.
     const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { DAY_SECS } else { 600 };
 
     /// The stored fields that the program has [removed for good](self#changing-the-struct). The option

@@ -26,6 +26,9 @@ const GAUGES: &str = "
     union all
     select 'dead_durable_rows', n_dead_tup from pg_stat_user_tables where relid = to_regclass('starlings.durable_rows')
     union all
+    select 'durable_rows_bytes', pg_total_relation_size(relid) from pg_stat_user_tables
+    where relid = to_regclass('starlings.durable_rows')
+    union all
     select 'oldest_transaction_age', coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0)::bigint
     from pg_stat_activity where datname = current_database()";
 

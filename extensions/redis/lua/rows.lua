@@ -22,22 +22,26 @@ end
 
 -- Redis rolls nothing back, so this must precede all writes. Returns the position, or nil if a row to take is missing.
 local function prepare_rows(first)
-  local appends, growth = false, 0
+  local appends, growth, uses_stored_row = false, 0, false
   for index = first, #ARGV, 3 do
-    local action, key = ARGV[index], ARGV[index + 1]
-    if action == 'take' then
-      if redis.call('HEXISTS', ROWS, key) == 0 then
-        return nil
-      end
-      growth = growth - 1
-    elseif action == 'put' then
-      growth = growth + 1 - redis.call('HEXISTS', ROWS, key)
-    elseif action == 'append' then
-      appends = true
+    local action = ARGV[index]
+    local exists = action ~= 'append' and redis.call('HEXISTS', ROWS, ARGV[index + 1]) == 1
+    if action == 'take' and not exists then
+      return nil
+    elseif action == 'append' or (action == 'put' and not exists) then
+      appends, growth = appends or action == 'append', growth + 1
+    elseif exists and action ~= 'put' then
+      uses_stored_row = true
+      growth = action == 'update' and growth or growth - 1
     end
   end
-  -- As the script's first write, this also lets a server that is out of memory refuse further rows. Such a server must still
-  -- exchange one row for another, or request IDs would never expire.
+
+  -- A server that is out of memory must still let an actor consume a message or store its failure, or the backlog would stay for
+  -- good. It must also exchange one row for another, or request IDs would never expire.
+  if uses_stored_row and growth <= 0 then
+    allow_writes_when_full()
+  end
+  -- Otherwise this is the script's first write, so such a server refuses further rows.
   if appends or growth > 0 then
     return redis.call('HINCRBY', META, 'position', 1)
   end
@@ -62,6 +66,12 @@ end
 
 local function row_keys(from, to, count)
   return redis.call('ZRANGEBYLEX', ROW_KEYS, '[' .. from, '(' .. to, 'LIMIT', 0, count)
+end
+
+-- Whether a message waits for an actor. `tables/src/durable/stored.rs` defines the keys of table 1.
+local function has_messages(kind, key)
+  local prefix = '\1' .. kind:gsub('%z', '\0\255') .. '\0\0' .. key:gsub('%z', '\0\255') .. '\0'
+  return #row_keys(prefix .. '\0', prefix .. '\1', 1) > 0
 end
 
 -- Stops after `count` rows or about 4 MiB. Returns the rows, and whether more follow.

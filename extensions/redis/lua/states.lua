@@ -22,6 +22,13 @@ end
 
 local operation, kind, key = ARGV[1], ARGV[2], ARGV[3]
 
+-- Without these small records, a receiver could not drain a backlog that has filled the server: its node's registration, its type's
+-- list of hosts, and the marker that precedes a commit which leaves no state.
+local is_bookkeeping = kind == 'starlings/nodes' or kind == 'starlings.hosts' or kind == 'starlings.senders'
+if is_bookkeeping and (operation == 'write' or operation == 'take over') then
+  allow_writes_when_full()
+end
+
 if operation == 'write' then
   local owner, number, change = ARGV[4], ARGV[5], ARGV[6]
   local state = state_key(kind, key)
@@ -56,7 +63,7 @@ elseif operation == 'load' or operation == 'take over' then
   local state, after, before = state_key(kind, key), ARGV[4], ARGV[5] or false
   local takes = after and redis.call('HGET', state, 'owner') == before
   if takes then
-    if before then
+    if before or has_messages(kind, key) then
       allow_writes_when_full()
     end
     redis.call('HSET', state, 'owner', after, 'number', 0)

@@ -27,6 +27,9 @@ pub(crate) struct Server {
     append_only: AppendOnly,
     /// Whether the append-only file was switched on while the server was running, and is not complete yet.
     lacks_first_file: bool,
+    pub(crate) used_memory_bytes: u64,
+    /// The setting `maxmemory`, which is 0 without a limit.
+    pub(crate) max_memory_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,6 +83,8 @@ impl Server {
                 _ => AppendOnly::Off,
             },
             lacks_first_file: false,
+            used_memory_bytes: field("used_memory").parse().unwrap_or(0),
+            max_memory_bytes: field("maxmemory").parse().unwrap_or(0),
         }
     }
 

@@ -142,6 +142,16 @@ impl Store for Redis {
         })
     }
 
+    fn gauges(&self) -> Answer<'_, Vec<(String, u64)>> {
+        Box::pin(async {
+            let connected = self.inner.link.checked(Need::Nothing).await?;
+            Ok(vec![
+                ("used_memory_bytes".to_owned(), connected.server.used_memory_bytes),
+                ("max_memory_bytes".to_owned(), connected.server.max_memory_bytes),
+            ])
+        })
+    }
+
     fn durable_format(&self) -> Answer<'_, DurableFormat> {
         Box::pin(rows::format(self))
     }

@@ -51,6 +51,7 @@ const BUILT_IN: &[&str] = &[
     "durable retry",
     "durable discard",
     "durable force-discard",
+    "durable forget-keys",
     "durable switch",
     "durable is-switched",
     "job retry",
@@ -101,7 +102,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         // Programs may have had commands of these names before the shell did.
         "init" | "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
         | "durable list" | "durable retry" | "durable discard" | "durable force-discard"
-        | "durable switch" | "durable is-switched" | "residents"
+        | "durable forget-keys" | "durable switch" | "durable is-switched" | "residents"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "placed" => super::attached_placed::placed(session, there, words).await,

@@ -1,12 +1,13 @@
-//! The commands for the stored messages of durable actors. A node with the store carries them out.
+//! The commands for the stored messages and idempotency keys of durable actors. A node with the store carries them out.
 
 use std::time::Duration;
 
-use starlings::CallError;
+use serde_json::json;
 use starlings::tables::durable::Control;
+use starlings::{CallError, NodeId};
 
 use crate::failure::Failure;
-use crate::session::{Outcome, Session};
+use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
 
 /// How long the shell waits for a control. A switch converts every outbox in the store, and the others fail by themselves
@@ -37,6 +38,29 @@ pub(super) async fn switch(session: &mut Session, words: Words<'_>) -> Outcome {
     control(session, Control::Switch, words).await
 }
 
+pub(super) async fn forget_keys(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    const WARNING: &str = "a retry of a call whose key was deleted runs again";
+
+    let kind = words.need("KIND")?;
+    let count = words.parse("COUNT")?;
+    let target = target(session, words).await?;
+
+    match Control::forget_keys_on(&session.node, &target, &kind, count, CONTROL_TIMEOUT).await {
+        Ok(Ok(deleted)) => Ok(Answer {
+            value: json!({ "deleted": deleted, "warning": WARNING }),
+            text: Some(format!("idempotency keys deleted: {deleted}\nwarning: {WARNING}\n")),
+        }),
+        Ok(Err(why)) => Err(Failure::new("Failed", why)),
+        Err(CallError::NoProc | CallError::BadMessage(_)) => Err(not_supported(&target)),
+        Err(error) => Err(Failure::new(
+            error.kind(),
+            format!(
+                "{target} may have deleted keys, and another run deletes further ones: {error}"
+            ),
+        )),
+    }
+}
+
 fn message_id(words: &mut Words<'_>) -> Result<String, Failure> {
     let id = words.need("ID")?;
     if id.len() != 16 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
@@ -47,21 +71,29 @@ fn message_id(words: &mut Words<'_>) -> Result<String, Failure> {
     Ok(id.to_ascii_lowercase())
 }
 
-async fn control(session: &Session, control: Control, mut words: Words<'_>) -> Outcome {
+/// Returns the node that the rest of the line names.
+async fn target(session: &Session, mut words: Words<'_>) -> Result<NodeId, Failure> {
     let target = session.target_node(&mut words).await?;
     words.end()?;
     if target == *session.node.name() && !session.tables.is_configured {
         let why = "this shell has only its own temporary tables: name a node that has the store, as the last argument";
         return Err(Failure::new("NotShared", why));
     }
+    Ok(target)
+}
 
+fn not_supported(target: &NodeId) -> Failure {
+    let why =
+        format!("{target} runs an earlier release, or was built without the feature `tables`");
+    Failure::new("NotSupported", why)
+}
+
+async fn control(session: &Session, control: Control, words: Words<'_>) -> Outcome {
+    let target = target(session, words).await?;
     match control.run_on(&session.node, &target, CONTROL_TIMEOUT).await {
         Ok(Ok(answer)) => Ok(answer.into()),
         Ok(Err(why)) => Err(Failure::new("Failed", why)),
-        Err(CallError::NoProc) => Err(Failure::new(
-            "NotSupported",
-            format!("{target} runs an earlier release, or was built without the feature `tables`"),
-        )),
+        Err(CallError::NoProc) => Err(not_supported(&target)),
         Err(error) => Err(Failure::new(
             error.kind(),
             format!(

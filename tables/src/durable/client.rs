@@ -41,8 +41,9 @@ pub enum DurableError {
     #[error(transparent)]
     Store(#[from] TableError),
     /// The tables have reached their [limit](super#limits) on idempotency keys and replies. Nothing has changed.
+    /// [`forget_idempotency_keys`](crate::Tables::forget_idempotency_keys) makes room.
     #[error(
-        "the tables have reached their limit of 256 MiB of idempotency keys and replies: retry later, lower `idempotency_secs`, or use a database"
+        "the tables have reached their limit of 256 MiB of idempotency keys and replies: retry later, or free some with `durable forget-keys` in the shell, and then lower `idempotency_secs` or use a database"
     )]
     RequestIdsFull,
     /// The handler sends to a receiver whose backlog is at its [limit](super#limits). Nothing has changed.
@@ -86,7 +87,8 @@ pub trait Idempotent<R> {
     /// get its reply, even if that is an `Err`. To set a `timeout`, do so before this method.
     ///
     /// The key and the reply are committed with the actor's state, even if the handler changes nothing. They are kept for at least
-    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again. That time passes while a host of
+    /// [`IDEMPOTENCY_SECS`](Durable::IDEMPOTENCY_SECS); a later retry may run the handler again, as may one whose key an operator
+    /// has [deleted](crate::Tables::forget_idempotency_keys). That time passes while a host of
     /// the actor reaches the store, whatever the wall clocks do, and ten times more slowly while only hosts of other durable actors do.
     ///
     /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`

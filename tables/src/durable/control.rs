@@ -10,9 +10,9 @@ use starlings_runtime::{
 use tokio::sync::Semaphore;
 
 use super::ledger::Address;
+use super::receiver::is_lasting;
 use super::stored::decode;
 use super::upkeep::Upkeep;
-use super::waking::is_lasting;
 use super::wire::{Request, Response, encode};
 use super::{DurableError, Undelivered};
 use crate::replica::creation::{Created, Part};
@@ -68,6 +68,21 @@ impl Control {
         controller.control(self).timeout(timeout).await
     }
 
+    /// Has `target` call [`Tables::forget_idempotency_keys`]. The inner error says why that has failed.
+    ///
+    /// # Errors
+    /// Those of [`Control::run_on`], and `BadMessage` if that node runs release 0.1.5.
+    pub async fn forget_keys_on(
+        node: &Node,
+        target: &NodeId,
+        kind: &str,
+        count: usize,
+        timeout: Duration,
+    ) -> Result<Result<usize, String>, CallError> {
+        let controller = node.on(target).named::<Controller>(CONTROLLER).await?;
+        controller.forget_keys(kind.to_owned(), count).timeout(timeout).await
+    }
+
     async fn run(&self, tables: &Tables) -> Result<bool, DurableError> {
         match self {
             Self::Retry(id) => {
@@ -96,14 +111,10 @@ impl Controller {
 
     #[call]
     fn control(&self, control: Control, reply: Reply<Result<bool, String>>, cx: &mut Cx<Self>) {
-        let tables = Tables::of(cx.node());
-        // The control would start empty tables, and seem to have succeeded.
-        if tables.database().is_none() && !tables.are_started() {
-            let node = cx.node().name();
-            let why =
-                format!("{node} has no store: name a node that has one, as the last argument");
-            return reply.send(Err(why));
-        }
+        let tables = match store_of(cx.node()) {
+            Ok(tables) => tables,
+            Err(why) => return reply.send(Err(why)),
+        };
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             return reply.fail(CallError::Overloaded);
         };
@@ -160,6 +171,45 @@ impl Controller {
             }
         });
     }
+
+    #[call]
+    fn forget_keys(
+        &self,
+        kind: String,
+        count: usize,
+        reply: Reply<Result<usize, String>>,
+        cx: &mut Cx<Self>,
+    ) {
+        let tables = match store_of(cx.node()) {
+            Ok(tables) => tables,
+            Err(why) => return reply.send(Err(why)),
+        };
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            return reply.fail(CallError::Overloaded);
+        };
+
+        cx.task(async move {
+            let outcome = tables.forget_idempotency_keys(&kind, count).await;
+            drop(permit);
+            reply.send(outcome.map_err(|error| {
+                if let DurableError::Store(error) = error {
+                    format!("some keys may have been deleted: {error}")
+                } else {
+                    cause(error)
+                }
+            }));
+        });
+    }
+}
+
+/// Fails on a node without a store, where a control would start empty tables, and seem to have succeeded.
+fn store_of(node: &Node) -> Result<Tables, String> {
+    let tables = Tables::of(node);
+    if tables.database().is_none() && !tables.are_started() {
+        let node = node.name();
+        return Err(format!("{node} has no store: name a node that has one, as the last argument"));
+    }
+    Ok(tables)
 }
 
 pub(crate) async fn ask_to_create(

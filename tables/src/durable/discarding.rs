@@ -15,13 +15,13 @@ use super::control::cause;
 use super::embedded;
 use super::in_memory::{Receipt, Staged};
 use super::inbox::Delivery;
+use super::receiver::{address_of, is_lasting};
 use super::relay::Relay;
 use super::route::Route;
 use super::stored::{
     Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, delete, millis, take,
 };
 use super::submit::StateChange;
-use super::waking::{address_of, is_lasting};
 use super::wire::{Request, Response};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
@@ -145,6 +145,7 @@ impl Instance {
             state.book().inbox.on_discarded(key, commit);
             Ok(())
         })?;
+        self.end_pauses(std::slice::from_ref(&channel));
         self.on_woken(vec![channel]);
         Ok(response)
     }

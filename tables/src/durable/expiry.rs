@@ -1,4 +1,4 @@
-//! The clocks by which request IDs expire, and the task that deletes them.
+//! The clocks by which request IDs expire, and their deletion: then, or earlier if an operator asks.
 //!
 //! Each kind and each singleton has a clock, which is a row. Its hosts advance it by the time for which they have seen it unchanged,
 //! but by at most [`STEP_MAX`]. Invariant: it never runs faster than real time, and it stands still while no node reaches the store.
@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use starlings_runtime::ordered::OrdMap;
 use tokio::time::sleep;
 
+use super::DurableError;
+use super::reminder_replies::is_memo;
 use super::row_store::PAGE_LEN;
 use super::stored::{
     EXPIRIES, META, REQUESTS, beginning_with, clock_name, delete, millis, put, take,
@@ -17,9 +19,11 @@ use super::stored::{
 use super::sweep::SWEEP_INTERVAL;
 use crate::error::TableError;
 use crate::lock::suspension::suspended;
-use crate::proto::keys::{TableKey, bytes_of, key_of};
+use crate::proto::keys::{TableKey, after, bytes_of, key_of};
 use crate::service::Tables;
-use crate::store::{RowRange, StateKey, StoredRow};
+use crate::store::{DurableFormat, RowRange, StateKey, StoredRow};
+
+const LOG_TARGET: &str = "starlings_tables::saved::durable::expiry";
 
 /// The name and the time follow this in the key, so that taking the row is a compare-and-swap. Of several rows, the last counts.
 const CLOCK: &str = "clock";
@@ -46,6 +50,66 @@ struct Reading {
     time_ms: u64,
     asked_at: Duration,
     answered_at: Duration,
+}
+
+impl Tables {
+    /// Deletes up to `count` idempotency keys of a kind with their replies, and returns their number. It begins with those that
+    /// expire soonest. For a singleton, pass its name after a slash, as in `"/treasury"`.
+    ///
+    /// **A retry of a call whose key was deleted runs the handler again.** Use this when keys fill the store, since a lower
+    /// `idempotency_secs` applies only to new ones. The shell's command is `durable forget-keys`.
+    ///
+    /// # Errors
+    /// `Store`, after which some keys may have been deleted. `Failed` if the store has the [format](Self::durable_format) `Embedded`.
+    #[doc(alias("request id", "purge", "RequestIdsFull"))]
+    pub async fn forget_idempotency_keys(
+        &self,
+        kind: &str,
+        count: usize,
+    ) -> Result<usize, DurableError> {
+        match self.durable_format().await? {
+            DurableFormat::Rows => {}
+            DurableFormat::Undecided => return Ok(0),
+            DurableFormat::Embedded => return Err(DurableError::Failed(
+                "the store has the format of 0.1.4, in which each actor keeps its own idempotency keys: switch it first with `durable switch` in the shell or `switch_durable_format`".to_owned(),
+            )),
+        }
+
+        let mut deleted_count = 0;
+        let outcome = self.delete_soonest(kind, count, &mut deleted_count).await;
+        if deleted_count > 0 {
+            tracing::warn!(target: LOG_TARGET, node = %self.node().name(), kind, count = deleted_count,
+                "deleted idempotency keys before their expiry, so a retry of their calls would run again");
+        }
+        outcome?;
+        Ok(deleted_count)
+    }
+
+    async fn delete_soonest(
+        &self,
+        name: &str,
+        count: usize,
+        deleted_count: &mut usize,
+    ) -> Result<(), TableError> {
+        // This also includes the keys of a retention that never ends, whose time is `u64::MAX`.
+        let mut rest = beginning_with(bytes_of(name));
+        let prefix_bytes = expiring_before(name, 0).to.len();
+        while *deleted_count < count {
+            let len = PAGE_LEN.min(count - *deleted_count);
+            let mut rows = self.read_rows(EXPIRIES, std::slice::from_ref(&rest), len).await?.rows;
+            let Some(last) = rows.last() else { break };
+            let next = after(last.key.clone());
+
+            // Without its memo, a reminder could take effect twice.
+            rows.retain(|row| !is_memo(row.key.get(prefix_bytes..).unwrap_or_default()));
+            // If another node has deleted one of these meanwhile, the page is read again.
+            if rows.is_empty() || delete_requests(self, &rows, prefix_bytes).await? {
+                *deleted_count += rows.len();
+                rest.from = next;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Reading {
@@ -113,7 +177,7 @@ impl StoreClock {
     }
 
     fn before(&self, time_ms: u64) -> RowRange {
-        RowRange { from: bytes_of(&self.name), to: bytes_of(&(&self.name, time_ms)) }
+        expiring_before(&self.name, time_ms)
     }
 
     /// Returns the new time if this node has advanced the clock. Without request IDs, it stands still.
@@ -170,21 +234,36 @@ async fn read(tables: &Tables, name: &str) -> Result<(Reading, Vec<StoredRow>), 
     Ok((Reading { time_ms, asked_at, answered_at: now(tables) }, rows))
 }
 
-/// Each expiry is taken, so a deletion that arrives late cannot delete an ID that has been used again.
+fn expiring_before(name: &str, time_ms: u64) -> RowRange {
+    RowRange { from: bytes_of(name), to: bytes_of(&(name, time_ms)) }
+}
+
 async fn delete_expired(tables: Tables, expired: RowRange) -> Result<(), TableError> {
     loop {
         let page = tables.read_rows(EXPIRIES, std::slice::from_ref(&expired), PAGE_LEN).await?;
-        let mut changes = Vec::new();
-        for row in page.rows {
-            let key = row.key.get(expired.to.len()..).unwrap_or_default().to_vec();
-            changes.push(delete(REQUESTS, key));
-            changes.push(take(EXPIRIES, row.key));
-        }
-
-        if changes.is_empty() || !tables.change_rows(&changes).await? || !page.has_more {
+        if page.rows.is_empty()
+            || !delete_requests(&tables, &page.rows, expired.to.len()).await?
+            || !page.has_more
+        {
             return Ok(());
         }
     }
+}
+
+/// Deletes the IDs of these expiries, in whose keys they follow a prefix. Returns `false`, and deletes none, if one is gone.
+///
+/// Each expiry is taken, so a deletion that arrives late cannot delete an ID that has been used again.
+async fn delete_requests(
+    tables: &Tables,
+    expiries: &[StoredRow],
+    prefix_bytes: usize,
+) -> Result<bool, TableError> {
+    let mut changes = Vec::new();
+    for StoredRow { key, .. } in expiries {
+        changes.push(delete(REQUESTS, key.get(prefix_bytes..).unwrap_or_default().to_vec()));
+        changes.push(take(EXPIRIES, key.clone()));
+    }
+    tables.change_rows(&changes).await
 }
 
 fn now(tables: &Tables) -> Duration {

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Problem;
 use starlings_runtime::{Cx, Overflow, Reply, Result};
 use tokio::time::sleep;
 
@@ -20,13 +19,10 @@ use super::in_memory::instance_of;
 use super::loading::resume_message;
 use super::row_store::{PAGE_LEN, table_name};
 use super::serving::{apply_call, digest};
-use super::stored::{EXPIRIES, REQUESTS, RequestRow, decode, request_key};
+use super::stored::{REQUESTS, RequestRow, decode, request_key};
 use super::wire::{Due, Message, Response, encode};
 use crate::proto::{HEARTBEAT, View};
 use crate::state::instance::{Instance, State};
-
-/// Most bytes of all request IDs and replies in the tables, since each replica has them in memory. Calls with new IDs then fail.
-const TABLES_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Default)]
 pub(super) struct Requests {
@@ -120,27 +116,14 @@ impl Instance {
         match added.or_else(|| decode(stored?)) {
             Some(row) if row.digest == digest(&call.message) => Some(Response::Reply(row.reply)),
             None if stored.is_none() => {
-                self.lacks_room_for_ids(actor).then_some(Response::RequestIdsFull)
+                if self.admit_request_id(actor) {
+                    None
+                } else {
+                    Some(Response::RequestIdsFull)
+                }
             }
             Some(_) | None => Some(Response::RequestIdReused),
         }
-    }
-
-    fn lacks_room_for_ids(&self, actor: &str) -> bool {
-        let view =
-            self.tables.shared().view.load_full().filter(|_| self.tables.database().is_none());
-        let bytes = |table| Some(view.as_ref()?.rows.table(table_name(table))?.bytes);
-        let is_full =
-            [REQUESTS, EXPIRIES].into_iter().filter_map(bytes).sum::<usize>() >= TABLES_BYTES_MAX;
-
-        if is_full {
-            let why = "the tables have 256 MiB of idempotency keys and replies: lower `idempotency_secs`, or use a database";
-            let problem = Problem::error("RequestIdsFull", actor, &why).of(&self.pid);
-            self.tables
-                .node()
-                .report_problem(problem.described("a call with a new idempotency key was refused"));
-        }
-        is_full
     }
 }
 

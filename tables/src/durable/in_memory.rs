@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{BoxFuture, Cx, Node};
+use bytes::Bytes;
+use starlings_runtime::{BoxFuture, Cx, Node, Reply};
 use tokio::time::timeout;
 
 use super::Durable;
@@ -17,10 +18,10 @@ use super::idempotency::Requests;
 use super::inbox::Inbox;
 use super::ledger::{Address, Answer, Ledger};
 use super::marks::RecentReleases;
+use super::receiver::Receiver;
 use super::record::join;
 use super::stored::millis;
 use super::sweep::SWEEP_INTERVAL;
-use super::waking::Receiver;
 use super::wire::{LineId, Message, Ticket};
 use crate::state::commit::{Change, StateWrite};
 use crate::state::fields::UnknownFields;
@@ -56,6 +57,8 @@ pub(crate) struct Book {
     /// Set if the instance uses rows. Its ledger is then empty.
     pub(super) row_storage: Option<Arc<RowStorage>>,
     pub(super) inbox: Inbox,
+    /// The wake-ups that wait for the driver of the inbox, oldest first.
+    pub(super) wake_ups: Vec<Reply<Bytes>>,
     /// The idempotent calls that wait for a lookup, and the recently added request IDs.
     pub(super) requests: Requests,
     /// Set until the instance exits.
@@ -221,6 +224,7 @@ impl Instance {
         // The closure is dropped outside the lock.
         let _resume = self.state.lock().book().resume.take();
         self.return_calls();
+        self.answer_wake_ups(usize::MAX);
     }
 
     /// Waits for the outcome of the commit with this number.

@@ -5,15 +5,17 @@
 
 use std::collections::VecDeque;
 use std::ops::Bound;
+use std::time::Duration;
 
 use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::RetryPolicy;
 
 use super::row_store::PAGE_LEN;
 use super::stored::{Channel, MessageRow, by_channel};
 use crate::store::{RowPage, StoredRow};
 
-/// Most channels of one receiver that wait for a read or a wake-up. A sweep finds further ones.
-pub(super) const WOKEN_MAX: usize = 16_384;
+/// Most channels of one receiver that wait for a read. A sweep finds further ones.
+const WOKEN_MAX: usize = 16_384;
 
 #[derive(Default)]
 pub(super) struct Inbox {
@@ -37,12 +39,36 @@ pub(super) struct Delivery {
     pub(super) row: MessageRow,
 }
 
+/// A message that waits for its retry, or that is damaged and waits for the operator.
+pub(super) struct Paused {
+    pub(super) key: Vec<u8>,
+    pub(super) pause: Duration,
+}
+
 impl Delivery {
-    /// Returns `None` for a message that waits for its retry, or that is damaged and waits for the operator.
-    pub(super) fn if_due(stored: &StoredRow, now: u64) -> Option<Self> {
-        let row = MessageRow::decode(&stored.value).filter(|row| row.is_due(now))?;
-        Some(Self { key: stored.key.clone(), row })
+    pub(super) fn if_due(stored: &StoredRow, now: u64) -> Result<Self, Paused> {
+        let key = stored.key.clone();
+        let Some(row) = MessageRow::decode(&stored.value) else {
+            return Err(Paused { key, pause: RetryPolicy::REDELIVER.max });
+        };
+
+        let pause = row.pause_left(now);
+        if pause.is_zero() { Ok(Self { key, row }) } else { Err(Paused { key, pause }) }
     }
+}
+
+/// Takes the channels of one read, in their order. They follow `last`, unless none does.
+pub(super) fn take_page(all: &mut OrdSet<Channel>, last: &Channel) -> Vec<Channel> {
+    let later = all.range::<Channel, _>((Bound::Excluded(last), Bound::Unbounded));
+    let channels: Vec<_> = later.take(PAGE_LEN).cloned().collect();
+    if channels.is_empty() {
+        return std::iter::from_fn(|| all.pop_first()).take(PAGE_LEN).collect();
+    }
+
+    for channel in &channels {
+        all.remove(channel);
+    }
+    channels
 }
 
 impl Inbox {
@@ -55,24 +81,34 @@ impl Inbox {
 
     /// Returns the sorted channels of the next read.
     pub(super) fn begin_read(&mut self) -> Vec<Channel> {
-        let later = self.woken.range((Bound::Excluded(self.last.clone()), Bound::Unbounded));
-        let mut channels: Vec<_> = later.take(PAGE_LEN).cloned().collect();
-        if channels.is_empty() {
-            channels.extend(self.woken.iter().take(PAGE_LEN).cloned());
-        }
-
-        for channel in &channels {
-            self.woken.remove(channel);
-        }
-        channels
+        take_page(&mut self.woken, &self.last)
     }
 
-    pub(super) fn on_read(&mut self, mut channels: Vec<Channel>, page: &RowPage, now: u64) {
+    /// Returns the messages at which channels must wait.
+    pub(super) fn on_read(
+        &mut self,
+        channels: Vec<Channel>,
+        page: &RowPage,
+        now: u64,
+    ) -> Vec<Paused> {
+        let mut paused = Vec::new();
         for rows in by_channel(&page.rows) {
-            let kept = rows.iter().filter(|row| !self.discarded.contains(&row.key));
-            self.ready.extend(kept.map_while(|row| Delivery::if_due(row, now)));
+            for row in rows.iter().filter(|row| !self.discarded.contains(&row.key)) {
+                match Delivery::if_due(row, now) {
+                    Ok(delivery) => self.ready.push_back(delivery),
+                    Err(message) => {
+                        paused.push(message);
+                        break;
+                    }
+                }
+            }
         }
 
+        self.keep_unread(channels, page);
+        paused
+    }
+
+    fn keep_unread(&mut self, mut channels: Vec<Channel>, page: &RowPage) {
         let Some(end) = page.rows.last().filter(|_| page.has_more) else {
             self.last = channels.pop().unwrap_or_default();
             return;
@@ -108,6 +144,10 @@ impl Inbox {
     pub(super) fn prepare_read(&mut self) -> u64 {
         self.discarded = OrdSet::new();
         self.last_commit
+    }
+
+    pub(super) const fn is_running(&self) -> bool {
+        self.is_running
     }
 
     pub(super) fn is_all_handled(&self) -> bool {

@@ -6,11 +6,12 @@ use starlings_runtime::{Node, REF_TIMEOUT_DEFAULT};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::inbox::Delivery;
+use super::receiver::Receiver;
+use super::row_store::PAGE_LEN;
 use super::stored::{
     Channel, MESSAGES, MessageRow, actor_text, beginning_with, by_channel, decode, millis, take,
 };
-use super::sweep::Scan;
-use super::waking::{Receiver, wake};
+use super::waking::Recipient;
 use super::{Durable, DurableError, embedded};
 use crate::error::TableError;
 use crate::service::Tables;
@@ -121,10 +122,10 @@ impl Undelivered {
             (Repair::ForceDiscard, _) => tables.change_rows(&[take(MESSAGES, key.clone())]).await?,
         };
 
-        if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == row.actor) {
-            let channel = Channel::of(key);
-            wake(&self.node, *receiver, receiver.address_of(&channel.receiver()), [channel]);
-        }
+        let channel = Channel::of(key);
+        let receiver = receivers.iter().find(|receiver| receiver.name == row.actor);
+        let to = receiver.map(|receiver| Recipient::of(*receiver, &channel));
+        tables.change_queue(|queue, _| queue.on_repaired(to.as_ref(), channel));
         Ok(is_done)
     }
 
@@ -223,10 +224,9 @@ impl Tables {
         receivers: &'static [Receiver],
     ) -> Result<Vec<Undelivered>, TableError> {
         let mut found = Vec::new();
-        let mut scan = Scan(Some(beginning_with(Vec::new())));
-        while found.len() < count
-            && let Some(page) = scan.next(self).await?
-        {
+        let mut rest = beginning_with(Vec::new());
+        while found.len() < count && rest.from < rest.to {
+            let page = self.read_rows(MESSAGES, std::slice::from_ref(&rest), PAGE_LEN).await?;
             let first_of = |rows: &[StoredRow]| {
                 Some(Undelivered::of(self.node(), rows.first()?, rows.len(), receivers))
             };
@@ -235,9 +235,13 @@ impl Tables {
             if page.has_more
                 && let Some((message, row)) = messages.last_mut().zip(page.rows.last())
             {
-                let size = self.measure_rows(MESSAGES, Channel::of(&row.key).range()).await?;
+                let channel = Channel::of(&row.key).range();
+                rest.from.clone_from(&channel.to);
+                let size = self.measure_rows(MESSAGES, channel).await?;
                 message.waiting =
                     message.waiting.max(usize::try_from(size.len).unwrap_or(usize::MAX));
+            } else {
+                rest.from.clone_from(&rest.to);
             }
             found.extend(messages.into_iter().filter(filter));
         }

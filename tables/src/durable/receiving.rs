@@ -1,7 +1,8 @@
 //! The driver of an instance's [inbox](super::inbox).
 //!
 //! The handler of a wake-up reads and handles the messages itself if it need not wait for anything. It leaves the rest to a task,
-//! which reads messages and lets the actor handle them.
+//! which reads messages and lets the actor handle them. A wake-up is answered once a page is committed, so that it keeps its slot in
+//! the [queue](super::queue) for as long as it causes work.
 //!
 //! The task reads with a quorum. The handler reads the local replica, which may lag, but that is safe:
 //!
@@ -14,30 +15,70 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use starlings_runtime::Cx;
 use starlings_runtime::ordered::OrdMap;
-use tokio::time::sleep;
+use starlings_runtime::{Cx, Reply};
 
 use super::Durable;
+use super::failing::Extent;
 use super::in_memory::Receipt;
-use super::inbox::Delivery;
+use super::inbox::{Delivery, Paused};
+use super::receiver::report_undelivered;
 use super::row_store::{PAGE_LEN, page_of, table_name};
-use super::serving::apply;
+use super::serving::{apply, respond};
 use super::stored::{Channel, MARKS, MESSAGES, MessageRow, Origin, change_bytes, decode, take};
-use super::sweep::SWEEP_INTERVAL;
-use super::waking::{report_undelivered, wake};
+use super::waking::{Recipient, Via};
 use super::wire::Response;
 use crate::error::TableError;
-use crate::proto::keys::bytes_of;
+use crate::proto::keys::{after, bytes_of};
 use crate::replica::log_position::LogPosition;
 use crate::state::in_tables::row_key;
 use crate::state::instance::Instance;
-use crate::store::{RowPage, StoredRow};
+use crate::store::{RowPage, RowRange, StoredRow};
 
 /// Most stored messages that an actor handles before the next message of its mailbox.
 const HANDLED_LEN_MAX: usize = 64;
 
+/// Most wake-ups that wait for their answers. A node has only a few under way, and further ones are answered at once.
+const WAKE_UPS_MAX: usize = 64;
+
+/// What one read asks for.
+struct Plan {
+    channels: Vec<Channel>,
+    ranges: Vec<RowRange>,
+}
+
 impl Instance {
+    /// How the node's queue wakes this actor. Returns `None` unless it uses rows.
+    pub(super) fn recipient(self: &Arc<Self>) -> Option<Recipient> {
+        let receiver = self.row_storage()?.receiver;
+        let mut recipient = Recipient::at(receiver, receiver.address_of(&self.key));
+        if self.key.kind.is_empty() {
+            recipient.via = Via::Instance(Arc::downgrade(self));
+        }
+        Some(recipient)
+    }
+
+    /// The first messages of these channels were retried or discarded.
+    pub(super) fn end_pauses(&self, channels: &[Channel]) {
+        self.tables.change_queue(|queue, _| {
+            for channel in channels {
+                queue.failing.forget(channel);
+            }
+        });
+    }
+
+    /// Answers the oldest `len` wake-ups that wait.
+    pub(super) fn answer_wake_ups(&self, len: usize) {
+        let mut state = self.state.lock();
+        let waiting = &mut state.book().wake_ups;
+        let replies: Vec<_> = waiting.drain(..len.min(waiting.len())).collect();
+        drop(state);
+
+        for reply in replies {
+            respond(reply, &Response::Done);
+        }
+    }
+
     /// Notes that these channels may have messages. A channel holds the messages of one sender to one receiver.
     pub(super) fn on_woken(self: &Arc<Self>, channels: Vec<Channel>) {
         if self.add_channels(channels) {
@@ -61,40 +102,88 @@ impl Instance {
 
     /// Lets the actor handle what was read, waits for the commit, and reads the next page, until no channel is left.
     async fn drive_inbox(self: Arc<Self>) {
+        // The wake-ups that came before the latest read.
+        let mut served_len = 0;
         loop {
             let is_handled = self.resume_until(|book| book.inbox.is_all_handled()).await;
 
             // Until the commit has deleted the rows, another read would return the same messages.
             let number = self.state.lock().book().inbox.prepare_read();
             if !self.is_stored(number).await {
-                return;
+                return self.answer_wake_ups(WAKE_UPS_MAX);
             }
             if !is_handled || self.state.lock().has_exited {
+                self.answer_wake_ups(WAKE_UPS_MAX);
                 return self.wake_successor().await;
             }
-            if self.state.lock().book().inbox.stop_if_idle() {
-                return;
+            self.answer_wake_ups(served_len);
+
+            let is_idle = {
+                let mut state = self.state.lock();
+                served_len = state.book().wake_ups.len();
+                state.book().inbox.stop_if_idle()
+            };
+            if is_idle {
+                return self.answer_wake_ups(served_len);
             }
 
             // After an error, a sweep wakes these channels again.
-            let channels = self.state.lock().book().inbox.begin_read();
-            let _ = self.read_inbox(channels).await;
+            let _ = self.read_inbox(self.plan_read()).await;
+        }
+    }
+
+    /// Takes the channels of the next read, except those that are paused.
+    ///
+    /// A retry reads only the message that has failed. Its channel stays woken, so the rest follows unless it fails again.
+    fn plan_read(&self) -> Plan {
+        let woken = self.state.lock().book().inbox.begin_read();
+        let (mut channels, mut ranges, mut retried) = (Vec::new(), Vec::new(), Vec::new());
+        self.tables.change_queue(|queue, _| {
+            for channel in woken {
+                match queue.failing.begin_read(&channel) {
+                    Extent::Nothing => continue,
+                    Extent::Through(key) => {
+                        ranges.push(RowRange { from: channel.0.clone(), to: after(key) });
+                        retried.push(channel.clone());
+                    }
+                    Extent::All => ranges.push(channel.range()),
+                }
+                channels.push(channel);
+            }
+        });
+
+        if !retried.is_empty() {
+            self.add_channels(retried);
+        }
+        Plan { channels, ranges }
+    }
+
+    fn on_read(self: &Arc<Self>, channels: Vec<Channel>, page: &RowPage) {
+        let now = self.wall_clock_ms();
+        let paused = self.state.lock().book().inbox.on_read(channels, page, now);
+        for message in paused {
+            self.pause_channel(message);
+        }
+    }
+
+    fn pause_channel(self: &Arc<Self>, Paused { key, pause }: Paused) {
+        if let Some(to) = self.recipient() {
+            self.tables.pause_channel(&to, key, pause);
         }
     }
 
     /// Reads a page without a quorum. Does nothing if the local replica is behind `position`, if the commit of the last message
     /// is not stored yet, or if idempotent calls are queued.
-    fn read_replica(&self, position: LogPosition) {
+    fn read_replica(self: &Arc<Self>, position: LogPosition) {
         let mut state = self.state.lock();
         let last_commit = state.book().inbox.last_commit;
         if !state.output.is_stored(last_commit) || state.book().requests.has_queued_calls() {
             return;
         }
         let Some(view) = self.tables.replica_at(position) else { return };
-        let channels = state.book().inbox.begin_read();
         drop(state);
 
-        let ranges: Vec<_> = channels.iter().map(Channel::range).collect();
+        let Plan { channels, ranges } = self.plan_read();
         let page = page_of(&view, table_name(MESSAGES), &ranges, PAGE_LEN);
         if page.rows.iter().any(|row| origin_of(row).is_some()) {
             // Converted messages must pass `drop_applied`, which may write.
@@ -102,29 +191,36 @@ impl Instance {
             return;
         }
 
-        let now = self.wall_clock_ms();
-        self.state.lock().book().inbox.on_read(channels, &page, now);
+        self.on_read(channels, &page);
     }
 
     /// Once this instance has exited, tells the next one of the channels that are left. A singleton sweeps its inbox when it starts.
-    async fn wake_successor(&self) {
+    async fn wake_successor(self: &Arc<Self>) {
         self.until(|state| state.has_exited).await;
         let channels = self.state.lock().book().inbox.take_unfinished();
 
         let is_singleton = self.key.kind.is_empty();
-        if !is_singleton && let Some(row_storage) = self.row_storage() {
-            let address = row_storage.receiver.address_of(&self.key);
-            wake(self.tables.node(), row_storage.receiver, address, channels);
+        if !is_singleton && let Some(to) = self.recipient() {
+            self.tables.change_queue(|queue, _| {
+                for channel in channels {
+                    queue.on_announced(&to, channel);
+                }
+            });
         }
     }
 
-    async fn read_inbox(&self, channels: Vec<Channel>) -> Result<(), TableError> {
-        let ranges: Vec<_> = channels.iter().map(Channel::range).collect();
+    async fn read_inbox(
+        self: &Arc<Self>,
+        Plan { channels, ranges }: Plan,
+    ) -> Result<(), TableError> {
+        if ranges.is_empty() {
+            return Ok(());
+        }
+
         loop {
             let page = self.tables.read_rows(MESSAGES, &ranges, PAGE_LEN).await?;
             if !self.drop_applied(&page).await? {
-                let now = self.wall_clock_ms();
-                self.state.lock().book().inbox.on_read(channels, &page, now);
+                self.on_read(channels, &page);
                 return Ok(());
             }
         }
@@ -155,15 +251,15 @@ impl Instance {
         Ok(true)
     }
 
-    /// Stores the error with the message. Only a pause that is shorter than that between two sweeps needs a timer.
+    /// Stores the error with the message, and pauses its channel.
     fn on_delivery_failed(self: &Arc<Self>, Delivery { key, mut row }: Delivery, error: &str) {
         let node = self.tables.node();
         let is_first_failure = row.failure.is_none();
         report_undelivered(node, &row.actor, &self.key, error, is_first_failure);
 
-        let channel = Channel::of(&key);
         let pause = row.on_failed(error, self.wall_clock_ms());
-        self.state.lock().book().inbox.on_failed(&channel);
+        self.state.lock().book().inbox.on_failed(&Channel::of(&key));
+        self.pause_channel(Paused { key: key.clone(), pause });
 
         // After an error the instance exits, and the message stays as it is.
         let _ = self.add_to_commit(|state| {
@@ -172,14 +268,6 @@ impl Instance {
             state.add_rows(vec![change]);
             Ok(())
         });
-
-        if pause < SWEEP_INTERVAL {
-            let this = Arc::clone(self);
-            node.run(async move {
-                sleep(pause).await;
-                this.on_woken(vec![channel]);
-            });
-        }
     }
 }
 
@@ -190,16 +278,24 @@ pub(super) fn on_wake_up<A: Durable>(
     cx: &mut Cx<A>,
     channels: Vec<Channel>,
     position: Option<LogPosition>,
+    reply: Reply<Bytes>,
 ) {
-    if !instance.add_channels(channels) {
-        return;
+    if instance.add_channels(channels) {
+        if let Some(position) = position {
+            instance.read_replica(position);
+            handle_ready(instance, actor, cx);
+        }
+        instance.continue_in_task();
     }
 
-    if let Some(position) = position {
-        instance.read_replica(position);
-        handle_ready(instance, actor, cx);
+    let mut state = instance.state.lock();
+    let book = state.book();
+    if book.inbox.is_running() && book.wake_ups.len() < WAKE_UPS_MAX {
+        book.wake_ups.push(reply);
+    } else {
+        drop(state);
+        respond(reply, &Response::Done);
     }
-    instance.continue_in_task();
 }
 
 /// Handles the messages that were read, until the actor must do something else.

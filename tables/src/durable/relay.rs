@@ -9,11 +9,12 @@ use starlings_runtime::NodeInstance;
 use super::DurableError;
 use super::inbox::Delivery;
 use super::ledger::Address;
+use super::receiver::report_undelivered;
 use super::route::Route;
 use super::stored::{
     ALONE, Channel, MARKS, MESSAGES, Origin, by_channel, clock_name, delete, millis, put,
 };
-use super::waking::report_undelivered;
+use super::waking::Recipient;
 use super::wire::{Request, Response};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
@@ -50,7 +51,8 @@ impl Relay {
             let page = self.read(channels, ROUND_LEN_MAX).await?;
             let mut applied = Vec::new();
             for rows in by_channel(&page.rows) {
-                for delivery in rows.iter().map_while(|row| Delivery::if_due(row, self.now())) {
+                for delivery in rows.iter().map_while(|row| Delivery::if_due(row, self.now()).ok())
+                {
                     if !self.deliver(&delivery, host.clone(), floor.saturating_add(MARGIN)).await {
                         break;
                     }
@@ -118,8 +120,12 @@ impl Relay {
                 row.failure.is_none(),
             );
             let mut row = row.clone();
-            row.on_failed(why, self.now());
+            let pause = row.on_failed(why, self.now());
             let _ = self.tables.change_rows(&[row.update(key.clone())]).await;
+            if let Route::Direct(receiver) = self.route {
+                let to = Recipient::at(receiver, self.to.clone());
+                self.tables.pause_channel(&to, key.clone(), pause);
+            }
         }
         matches!(outcome, Ok(Response::Applied { through }) if through >= number)
     }

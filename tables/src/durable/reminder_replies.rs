@@ -33,6 +33,11 @@ pub(super) fn memo_key(occurrence: &str, method: &str) -> Vec<u8> {
     bytes_of(&(MEMO, occurrence, method))
 }
 
+/// `key` is that of a row of [`REQUESTS`].
+pub(super) fn is_memo(key: &[u8]) -> bool {
+    key.starts_with(&bytes_of(MEMO))
+}
+
 impl Instance {
     /// Returns `None` if the store has no rows.
     pub(super) fn memo_rows(&self, key: &[u8]) -> Option<[RowChange; 2]> {

@@ -24,6 +24,7 @@ const READ_WAIT_MAX: Duration = CALL_TIMEOUT_DEFAULT.saturating_sub(Duration::fr
 
 pub(crate) fn add(node: &Node) {
     Reports::of(node).add_fallible("durable_messages", COLUMNS, fill);
+    super::request_limit::add_report(node);
 }
 
 async fn fill(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {

@@ -4,8 +4,8 @@ use starlings_runtime::{AnyPid, Node, NodeId, RefError};
 
 use super::control;
 use super::ledger::Address;
+use super::receiver::Receiver;
 use super::upkeep::Upkeep;
-use super::waking::Receiver;
 use super::wire::{Request, Response};
 
 #[derive(Clone)]

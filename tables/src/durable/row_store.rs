@@ -50,7 +50,7 @@ impl Tables {
             .filter(|view| view.group == position.group && view.index >= position.index)
     }
 
-    fn replica_of_rows(&self) -> Option<Arc<View>> {
+    pub(super) fn replica_of_rows(&self) -> Option<Arc<View>> {
         if self.database().is_some() { None } else { self.shared().view.load_full() }
     }
 

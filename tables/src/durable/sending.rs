@@ -17,7 +17,7 @@ use super::stored::{
 };
 use super::submit::Update;
 use super::submit::call_error;
-use super::waking::wake;
+use super::waking::Recipient;
 use super::wire::Message;
 use crate::proto::keys::bytes_of;
 use crate::state::in_tables::row_key;
@@ -199,7 +199,8 @@ impl Instance {
         for (to, bytes) in sent_bytes {
             let key = to.state_key();
             if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == to.actor) {
-                wake(self.tables.node(), *receiver, to, [Channel::new(&self.key, &key)]);
+                let (to, channel) = (Recipient::at(*receiver, to), Channel::new(&self.key, &key));
+                self.tables.change_queue(|queue, _| queue.on_announced(&to, channel));
             }
             row_storage.backlogs.on_sent(&self.tables, key, bytes);
         }

@@ -41,12 +41,16 @@ pub async fn serve<A: Durable>(
         }
 
         // Messages in the actor's inbox.
-        Request::Read { channels, position } => {
-            if has_rows {
-                receiving::on_wake_up(&instance, actor, cx, channels, position);
-            }
-            Response::Done
+        Request::Read { channels, position } if has_rows => {
+            receiving::on_wake_up(&instance, actor, cx, channels, position, reply);
+            return Ok(());
         }
+        Request::ReadRepaired { channels, position } if has_rows => {
+            instance.end_pauses(&channels);
+            receiving::on_wake_up(&instance, actor, cx, channels, position, reply);
+            return Ok(());
+        }
+        Request::Read { .. } | Request::ReadRepaired { .. } => Response::Done,
         Request::Resume => resume(actor, cx).await?,
         Request::Discard { key } => Box::pin(instance.discard_row(key))
             .await
@@ -102,7 +106,7 @@ pub async fn serve<A: Durable>(
     Ok(())
 }
 
-fn respond(reply: Reply<Bytes>, response: &Response) {
+pub(super) fn respond(reply: Reply<Bytes>, response: &Response) {
     reply.send(encode(response).into());
 }
 

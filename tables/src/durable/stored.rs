@@ -127,10 +127,11 @@ impl MessageRow {
         }
     }
 
-    /// A retry that is further away than the longest pause was set by another clock, and is due too.
-    pub(super) fn is_due(&self, now: u64) -> bool {
-        let wait = self.failure.as_ref().map_or(0, |failure| failure.retry_at.saturating_sub(now));
-        wait == 0 || wait > millis(RetryPolicy::REDELIVER.max)
+    /// The time until the message is due. A retry that is further away than the longest pause was set by another clock, and is due.
+    pub(super) fn pause_left(&self, now: u64) -> Duration {
+        let retry_at = self.failure.as_ref().map_or(0, |failure| failure.retry_at);
+        let pause = Duration::from_millis(retry_at.saturating_sub(now));
+        if pause > RetryPolicy::REDELIVER.max { Duration::ZERO } else { pause }
     }
 
     /// Delays the next attempt by half of the longest pause. A longer delay would look due to a clock that is a little behind.

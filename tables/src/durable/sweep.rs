@@ -1,57 +1,112 @@
-//! Finds the messages whose wake-up was lost or whose retry is due. A host sweeps for its keys, and a singleton for itself.
+//! Finds the messages whose wake-up was lost, and the channels that fail. A host sweeps for its keys, and a singleton for itself.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use starlings_runtime::Node;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::{AskGate, HoldsKey};
-use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::expiry::StoreClock;
+use super::heads::{HeadScan, Read};
 use super::inbox::Delivery;
-use super::row_store::PAGE_LEN;
-use super::stored::{
-    Channel, MESSAGES, beginning_with, by_channel, change_bytes, inbox_of, millis,
-};
+use super::queue::{Cause, Head};
+use super::receiver::Receiver;
+use super::stored::{Channel, MESSAGES, beginning_with, inbox_of, millis};
 use super::upkeep::Upkeep;
-use super::waking::{Receiver, is_lasting, report_undelivered};
-use super::wire::Request;
+use super::waking::Recipient;
 use super::{Durable, embedded};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
 use crate::service::Tables;
 use crate::state::instance::Instance;
-use crate::store::{RowPage, RowRange, StateKey};
+use crate::store::{RowRange, StoredRow};
 
 /// The pause between two sweeps. Messages may wait this long after a failover.
 pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reads the first message of each channel within a range, and skips the rest of a channel that is longer than a page.
-pub(super) struct Scan(pub(super) Option<RowRange>);
+/// Most heads that are remembered for the next sweep. Of further channels, it may read a few more rows.
+const HEADS_MAX: usize = 1 << 16;
 
-impl Scan {
-    pub(super) async fn next(&mut self, tables: &Tables) -> Result<Option<RowPage>, TableError> {
-        let Some(range) = self.0.take() else { return Ok(None) };
-        let page = tables.read_rows(MESSAGES, std::slice::from_ref(&range), PAGE_LEN).await?;
+/// Passes the heads of channels to the node's queue, again and again.
+pub(super) struct Sweeper {
+    tables: Tables,
+    cause: Cause,
+    /// The keys of the heads that the previous sweep has found.
+    earlier: OrdSet<Vec<u8>>,
+    found: OrdSet<Vec<u8>>,
+}
 
-        let last = page.rows.last().filter(|_| page.has_more);
-        self.0 = last.map(|last| RowRange { from: Channel::of(&last.key).range().to, ..range });
-        Ok(Some(page))
+impl Sweeper {
+    pub(super) fn new(tables: &Tables, cause: Cause) -> Self {
+        Self { tables: tables.clone(), cause, earlier: OrdSet::new(), found: OrdSet::new() }
     }
 
-    /// An error ends the scan. The actors report a store that cannot be read.
-    pub(super) async fn next_due(&mut self, tables: &Tables) -> Option<Vec<Delivery>> {
-        let page = self.next(tables).await.ok()??;
-        let now = millis(tables.node().platform().wall_clock());
-        Some(
-            by_channel(&page.rows)
-                .filter_map(|rows| Delivery::if_due(rows.first()?, now))
-                .collect(),
-        )
+    /// Sweeps the channels within a range for which `recipient_of` returns a recipient. Callers may ignore an error, because the
+    /// actors report a store that cannot be read.
+    pub(super) async fn sweep(
+        &mut self,
+        range: RowRange,
+        recipient_of: &(dyn Fn(&StoredRow) -> Option<Recipient> + Sync),
+    ) -> Result<(), TableError> {
+        let mut unseen = self.tables.change_queue(|queue, _| queue.failing.heads_within(&range));
+        self.earlier.extend(unseen.iter().cloned());
+
+        let mut scan = HeadScan::new(range, &self.earlier);
+        while let Some(rows) = self.tables.next_heads(&mut scan).await? {
+            let now = millis(self.tables.node().platform().wall_clock());
+            let mut heads = Vec::new();
+            for row in rows {
+                unseen.remove(&row.key);
+                if let Some(to) = recipient_of(&row) {
+                    heads.push((to, head_of(&row, now)));
+                }
+                if self.found.len() < HEADS_MAX {
+                    self.found.insert(row.key);
+                }
+            }
+
+            self.tables.change_queue(|queue, now| {
+                for (to, head) in heads {
+                    queue.on_swept(now, self.cause, &to, head);
+                }
+            });
+        }
+
+        self.tables.change_queue(|queue, _| {
+            for key in &unseen {
+                queue.failing.on_gone(key);
+            }
+        });
+        Ok(())
     }
+
+    /// Waits until the next sweep is due.
+    pub(super) async fn pause(&mut self) {
+        self.earlier = std::mem::take(&mut self.found);
+        sleep(SWEEP_INTERVAL).await;
+    }
+}
+
+impl Tables {
+    /// Returns `None` when the scan is complete.
+    pub(super) async fn next_heads(
+        &self,
+        scan: &mut HeadScan,
+    ) -> Result<Option<Vec<StoredRow>>, TableError> {
+        let Some(Read { ranges, count }) = scan.next_read() else { return Ok(None) };
+        let page = self.read_rows(MESSAGES, ranges, count).await?;
+        Ok(Some(scan.take_heads(&page)))
+    }
+}
+
+fn head_of(stored: &StoredRow, now: u64) -> Head {
+    let pause = match Delivery::if_due(stored, now) {
+        Ok(delivery) => delivery.row.failure.map(|_| Duration::ZERO),
+        Err(paused) => Some(paused.pause),
+    };
+    Head { key: stored.key.clone(), pause }
 }
 
 /// The task of each host of a durable actor type.
@@ -78,61 +133,16 @@ async fn drive_host(
 }
 
 async fn sweep_kind(tables: &Tables, kind: &str, holds: &HoldsKey, receiver: Receiver) {
-    let slots = Arc::new(Semaphore::new(PAGE_LEN));
-    let waking = Arc::new(Mutex::new(OrdSet::new()));
+    let recipient_of = |head: &StoredRow| {
+        let to = Channel::of(&head.key).receiver();
+        if holds(&to.key) { Some(Recipient::at(receiver, receiver.address_of(&to))) } else { None }
+    };
+
+    let mut sweeper = Sweeper::new(tables, Cause::Found);
     loop {
-        sleep(SWEEP_INTERVAL).await;
-        if !tables.check_for_rows().await {
-            continue;
-        }
-
-        let slow = waking.lock().clone();
-        let mut scan = Scan(Some(beginning_with(bytes_of(kind))));
-        while let Some(due) = scan.next_due(tables).await {
-            let mut by_receiver = OrdMap::<_, Vec<_>>::new();
-            for delivery in due {
-                by_receiver
-                    .entry(Channel::of(&delivery.key).receiver())
-                    .or_default()
-                    .push(delivery);
-            }
-            by_receiver.retain(|to, _| holds(&to.key) && !slow.contains(to));
-
-            for (to, due) in by_receiver {
-                let slot = Arc::clone(&slots).acquire_owned().await;
-                waking.lock().insert(to.clone());
-                let (own, waking) = (tables.clone(), Arc::clone(&waking));
-                tables.node().run(async move {
-                    wake_or_fail(&own, receiver, &to, due).await;
-                    waking.lock().remove(&to);
-                    drop(slot);
-                });
-            }
-        }
-    }
-}
-
-/// If the receiver cannot start, that counts as a failure of its messages, so that they are listed with the cause.
-async fn wake_or_fail(tables: &Tables, receiver: Receiver, to: &StateKey, due: Vec<Delivery>) {
-    let node = tables.node();
-    let channels = due.iter().map(|delivery| Channel::of(&delivery.key)).collect();
-    let request = Request::Read { channels, position: tables.replica_position() };
-    let outcome = receiver.ask(node, receiver.address_of(to).parts(), &request).await;
-    let Some(error) = outcome.err().filter(|error| is_lasting(node, error)) else { return };
-
-    let error = error.to_string();
-    let is_new = due.iter().any(|delivery| delivery.row.failure.is_none());
-    report_undelivered(node, receiver.name, to, &error, is_new);
-
-    let mut changes = Vec::new();
-    for Delivery { key, mut row } in due {
-        row.on_failed(&error, millis(node.platform().wall_clock()));
-        changes.push(row.update(key));
-    }
-    let largest = changes.iter().map(change_bytes).max().unwrap_or(1);
-    for batch in changes.chunks(crate::VALUE_BYTES_MAX.div_ceil(largest)) {
-        if tables.change_rows(batch).await.is_err() {
-            return;
+        sweeper.pause().await;
+        if tables.check_for_rows().await {
+            let _ = sweeper.sweep(beginning_with(bytes_of(kind)), &recipient_of).await;
         }
     }
 }
@@ -153,17 +163,14 @@ impl Instance {
     }
 
     async fn sweep_singleton(self: &Arc<Self>) {
+        let mut sweeper = Sweeper::new(&self.tables, Cause::Found);
         loop {
-            if self.row_storage().is_some() {
-                let mut scan = Scan(Some(inbox_of(&self.key)));
-                while let Some(due) = scan.next_due(&self.tables).await {
-                    self.on_woken(due.iter().map(|delivery| Channel::of(&delivery.key)).collect());
-                }
+            if let Some(to) = self.recipient() {
+                let _ = sweeper.sweep(inbox_of(&self.key), &|_| Some(to.clone())).await;
             } else if self.tables.check_for_rows().await {
                 self.tables.node().notify(&self.pid, AskGate);
             }
-
-            sleep(SWEEP_INTERVAL).await;
+            sweeper.pause().await;
         }
     }
 }

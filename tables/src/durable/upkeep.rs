@@ -6,15 +6,17 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use starlings_runtime::Node;
 use starlings_runtime::ordered::OrdMap;
-use tokio::time::sleep;
 
 use super::expiry::drive_abandoned_clocks;
-use super::stored::{Channel, MESSAGES, beginning_with, inbox_of};
-use super::sweep::{SWEEP_INTERVAL, Scan};
-use super::waking::{Receiver, wake};
+use super::queue::Cause;
+use super::receiver::Receiver;
+use super::stored::{Channel, MESSAGES, MessageRow, beginning_with, inbox_of};
+use super::sweep::Sweeper;
+use super::waking::Recipient;
 use crate::proto::keys::{after, bytes_of};
 use crate::service::Tables;
 use crate::state::custody::may_have_other_store;
+use crate::store::StoredRow;
 
 #[derive(Default)]
 pub(super) struct Upkeep {
@@ -43,11 +45,12 @@ impl Upkeep {
 
     async fn drive(self: Arc<Self>, tables: Tables) {
         let relaying = async {
+            let mut sweeper = Sweeper::new(&tables, Cause::Announced);
             while !tables.node().is_closing() {
                 if tables.has_rows() && !tables.node().nodes().is_empty() {
-                    self.sweep_other_stores(&tables).await;
+                    self.sweep_other_stores(&tables, &mut sweeper).await;
                 }
-                sleep(SWEEP_INTERVAL).await;
+                sweeper.pause().await;
             }
         };
         tokio::select! {
@@ -58,7 +61,7 @@ impl Upkeep {
     }
 
     /// Reads one row of each kind or singleton, and the others only if they may need a relay.
-    async fn sweep_other_stores(&self, tables: &Tables) {
+    async fn sweep_other_stores(&self, tables: &Tables, sweeper: &mut Sweeper) {
         let mut rest = beginning_with(Vec::new());
         while let Some(key) = tables.first_key(MESSAGES, &rest).await {
             let first = Channel::of(&key).receiver();
@@ -68,24 +71,15 @@ impl Upkeep {
                 beginning_with(bytes_of(&*first.kind))
             };
             rest.from = range.to.clone().max(after(key));
-            if !may_have_other_store(tables.node(), &first).await {
-                continue;
-            }
-
-            let mut scan = Scan(Some(range));
-            while let Some(due) = scan.next_due(tables).await {
-                for delivery in due {
-                    let known = self.receivers.lock().get(delivery.row.actor.as_str()).copied();
-                    let Some(receiver) = known else { continue };
-                    let channel = Channel::of(&delivery.key);
-                    wake(
-                        tables.node(),
-                        receiver,
-                        receiver.address_of(&channel.receiver()),
-                        [channel],
-                    );
-                }
+            if may_have_other_store(tables.node(), &first).await {
+                let _ = sweeper.sweep(range, &|head| self.recipient_of(head)).await;
             }
         }
+    }
+
+    fn recipient_of(&self, head: &StoredRow) -> Option<Recipient> {
+        let actor = MessageRow::decode(&head.value)?.actor;
+        let receiver = *self.receivers.lock().get(actor.as_str())?;
+        Some(Recipient::of(receiver, &Channel::of(&head.key)))
     }
 }

@@ -1,157 +1,202 @@
-//! Tells receivers that they have messages. A wake-up may be lost or repeated, because a [sweep](super::sweep) finds every message.
+//! The driver of a node's [queue](super::queue), which tells receivers that they have messages. A wake-up may be lost or repeated.
 
-use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
+use starlings_runtime::RefError;
 use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{Namespace, Problem};
-use starlings_runtime::{BoxFuture, Escaped, Node, RefError, Target, report_error};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
-use super::Durable;
-use super::inbox::WOKEN_MAX;
+use super::heads::HeadScan;
+use super::inbox::Delivery;
 use super::ledger::Address;
+use super::queue::{Cause, Queue, WakeUp};
+use super::receiver::{Receiver, is_lasting, report_undelivered};
 use super::relay::Relay;
 use super::route::Route;
-use super::row_store::PAGE_LEN;
-use super::stored::{Channel, actor_text};
-use super::wire::{Request, Response, encode};
+use super::stored::{Channel, change_bytes, millis};
+use super::wire::Request;
+use crate::error::TableError;
 use crate::service::Tables;
 use crate::state::custody::may_have_other_store;
-use crate::store::StateKey;
+use crate::state::instance::Instance;
 
-const LOG_TARGET: &str = "starlings_tables::saved::durable::waking";
+/// The slots of a node's queue if it has a database. One fan-out takes half of them, so a caller's statement waits behind 128 others.
+const DATABASE_SLOTS_MAX: usize = 256;
 
-type Call = fn(&Node, (Namespace, String), Bytes) -> BoxFuture<'static, Result<Bytes, RefError>>;
+/// The slots with the tables, which commit concurrent writes together, and so need more of them to reach their rate.
+const TABLES_SLOTS_MAX: usize = 512;
 
-/// Calls the hidden method of one actor type.
-#[derive(Debug, Clone, Copy)]
-pub struct Receiver {
-    pub(super) name: &'static str,
-    call: Call,
+/// An actor that the queue can wake.
+#[derive(Clone)]
+pub(super) struct Recipient {
+    pub(super) address: Arc<Address>,
+    pub(super) via: Via,
 }
 
-/// The receivers to which this node has a wake-up under way, each with the channels for the next one.
-#[derive(Default)]
-struct WakeUps(Mutex<HashMap<Address, OrdSet<Channel>>>);
+#[derive(Clone)]
+pub(super) enum Via {
+    /// A call to its address, which starts it if necessary.
+    Call(Receiver),
+    /// A singleton on this node, whose address may lack its scope.
+    Instance(Weak<Instance>),
+}
 
-impl Receiver {
-    /// The receiver for an actor type.
-    #[must_use]
-    pub const fn of<A: Durable>() -> Self {
-        let call: Call =
-            |node, to, request| A::request(Target::at::<A>(node, to), request).into_future();
-        Self { name: A::NAME, call }
+struct Driver {
+    state: Mutex<DriverState>,
+    /// Notified when the queue's deadline becomes earlier.
+    earlier: Notify,
+}
+
+struct DriverState {
+    queue: Queue,
+    /// The deadline for which the timer's task waits, if that task runs.
+    timer: Option<Instant>,
+}
+
+impl Recipient {
+    pub(super) fn at(receiver: Receiver, address: Address) -> Self {
+        Self { address: Arc::new(address), via: Via::Call(receiver) }
     }
 
-    pub(super) async fn ask(
-        self,
-        node: &Node,
-        to: (Namespace, String),
-        request: &Request,
-    ) -> Result<Response, RefError> {
-        Ok(Response::decode(&(self.call)(node, to, encode(request).into()).await?))
-    }
-
-    pub(super) fn address_of(self, actor: &StateKey) -> Address {
-        address_of(self.name, actor)
+    pub(super) fn of(receiver: Receiver, channel: &Channel) -> Self {
+        Self::at(receiver, receiver.address_of(&channel.receiver()))
     }
 }
 
-impl WakeUps {
-    fn take_next(&self, to: &Address) -> Option<Vec<Channel>> {
-        let mut all = self.0.lock();
-        let (to, mut waiting) = all.remove_entry(to)?;
-        if waiting.is_empty() {
+impl Tables {
+    /// Changes the node's queue, and begins the wake-ups that it then allows. `change` gets the present time, and runs under a lock.
+    pub(super) fn change_queue<T>(&self, change: impl FnOnce(&mut Queue, Instant) -> T) -> T {
+        let (driver, now) = (self.queue_driver(), Instant::now());
+        let mut state = driver.state.lock();
+        let result = change(&mut state.queue, now);
+        let wake_ups: Vec<_> = std::iter::from_fn(|| state.queue.take_next(now)).collect();
+
+        let before = state.timer;
+        state.timer = [before, state.queue.deadline()].into_iter().flatten().min();
+        let is_earlier = state.timer != before;
+        drop(state);
+
+        if is_earlier && before.is_none() {
+            self.node().run(self.clone().drive_timer());
+        } else if is_earlier {
+            driver.earlier.notify_one();
+        }
+        self.begin_wake_ups(wake_ups);
+        result
+    }
+
+    /// Notes that the message with this key, which is the first of its channel, must wait for its retry.
+    pub(super) fn pause_channel(&self, to: &Recipient, key: Vec<u8>, pause: Duration) {
+        self.change_queue(|queue, now| queue.failing.pause(to, key, now + pause));
+    }
+
+    fn queue_driver(&self) -> Arc<Driver> {
+        self.node().extension(|| {
+            let slots_max =
+                if self.database().is_some() { DATABASE_SLOTS_MAX } else { TABLES_SLOTS_MAX };
+            let state = DriverState { queue: Queue::new(slots_max), timer: None };
+            Driver { state: Mutex::new(state), earlier: Notify::new() }
+        })
+    }
+
+    fn begin_wake_ups(&self, wake_ups: Vec<WakeUp>) {
+        for wake_up in wake_ups {
+            self.node().run(self.clone().drive_wake_up(wake_up));
+        }
+    }
+
+    async fn drive_timer(self) {
+        let driver = self.queue_driver();
+        while !self.node().is_closing() {
+            let deadline = {
+                let mut state = driver.state.lock();
+                state.timer = state.queue.deadline();
+                state.timer
+            };
+            let Some(deadline) = deadline else { return };
+
+            let _ = timeout_at(deadline, driver.earlier.notified()).await;
+            self.change_queue(|_, _| ());
+        }
+    }
+
+    async fn drive_wake_up(self, wake_up: WakeUp) {
+        let answer_time = match &wake_up.to.via {
+            Via::Call(receiver) => self.call_receiver(*receiver, &wake_up).await,
+            Via::Instance(instance) => {
+                if let Some(instance) = instance.upgrade() {
+                    instance.on_woken(wake_up.channels.clone());
+                }
+                None
+            }
+        };
+        self.change_queue(|queue, _| queue.on_finished(&wake_up, answer_time));
+    }
+
+    /// Returns how long the receiver took, if it has answered.
+    async fn call_receiver(&self, receiver: Receiver, wake_up: &WakeUp) -> Option<Duration> {
+        let (node, to, began) = (self.node(), &wake_up.to, Instant::now());
+        let (channels, position) = (wake_up.channels.clone(), self.replica_position());
+        let request = if wake_up.cause == Cause::Repaired {
+            // Release 0.1.5 refuses this request, and finds the messages in its next sweep.
+            Request::ReadRepaired { channels, position }
+        } else {
+            Request::Read { channels, position }
+        };
+        if let Err(error) = receiver.ask(node, to.address.parts(), &request).await {
+            if is_lasting(node, &error) {
+                Box::pin(self.on_unreachable(wake_up, &error)).await;
+            }
             return None;
         }
+        let answer_time = began.elapsed();
 
-        let channels = std::iter::from_fn(|| waiting.pop_first()).take(PAGE_LEN).collect();
-        all.insert(to, waiting);
-        Some(channels)
-    }
-}
-
-/// A singleton is taken to be in the default scope.
-pub(super) fn address_of(actor_type: &str, StateKey { kind, key }: &StateKey) -> Address {
-    let namespace = if kind.is_empty() {
-        Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned())
-    } else {
-        Namespace::Kind(kind.to_string())
-    };
-    Address { actor: actor_type.to_owned(), namespace, key: key.to_string() }
-}
-
-/// Tells a receiver, in the background, to read these channels. They must be sorted.
-pub(super) fn wake(
-    node: &Node,
-    receiver: Receiver,
-    to: Address,
-    channels: impl IntoIterator<Item = Channel>,
-) {
-    let wake_ups = node.extension(WakeUps::default);
-    let mut all = wake_ups.0.lock();
-    if let Some(waiting) = all.get_mut(&to) {
-        let room = WOKEN_MAX.saturating_sub(waiting.len());
-        return waiting.extend(channels.into_iter().take(room));
-    }
-
-    let mut channels = channels.into_iter();
-    let first: Vec<_> = channels.by_ref().take(PAGE_LEN).collect();
-    if first.is_empty() {
-        return;
-    }
-    all.insert(to.clone(), channels.collect());
-    drop(all);
-
-    let own = node.clone();
-    node.run(async move {
-        let tables = Tables::of(&own);
-        let mut next = Some(first);
-        while let Some(channels) = next {
-            let position = tables.replica_position();
-            let request = Request::Read { channels: channels.clone(), position };
-            let outcome = receiver.ask(&own, to.parts(), &request).await;
-            if outcome.is_ok() && may_have_other_store(&own, &to.state_key()).await {
-                let relay = Relay {
-                    tables: tables.clone(),
-                    route: Route::Direct(receiver),
-                    to: to.clone(),
-                };
-                let unfinished = Box::pin(relay.run(&channels)).await.unwrap_or_default();
-                wake_ups.0.lock().entry(to.clone()).or_default().extend(unfinished);
+        if may_have_other_store(node, &to.address.state_key()).await {
+            let route = Route::Direct(receiver);
+            let relay = Relay { tables: self.clone(), route, to: Address::clone(&to.address) };
+            for channel in Box::pin(relay.run(&wake_up.channels)).await.unwrap_or_default() {
+                self.change_queue(|queue, _| queue.on_announced(to, channel));
             }
-
-            if let Some(error) = outcome.err().filter(|error| is_lasting(&own, error)) {
-                // A host's sweep logs the other causes, once for each message.
-                let has_no_host = matches!(error, RefError::Unavailable(_));
-                report_undelivered(
-                    &own,
-                    &to.actor,
-                    &to.state_key(),
-                    &error.to_string(),
-                    has_no_host,
-                );
-            }
-            next = wake_ups.take_next(&to);
         }
-    });
-}
+        Some(answer_time)
+    }
 
-/// Whether the error of a wake-up means more than that its receiver is busy or moving.
-pub(super) fn is_lasting(node: &Node, error: &RefError) -> bool {
-    !matches!(error, RefError::Call(_)) && !node.is_leaving()
-}
+    /// If a host cannot start the receiver, that counts as a failure of its messages, so that they are listed with the cause. The
+    /// host also logs the cause, once for each message.
+    async fn on_unreachable(&self, wake_up: &WakeUp, error: &RefError) {
+        let why = error.to_string();
+        let is_logged = match wake_up.cause {
+            Cause::Announced | Cause::Repaired => matches!(error, RefError::Unavailable(_)),
+            Cause::Found | Cause::Retry => self.fail_heads(wake_up, &why).await.unwrap_or(false),
+        };
 
-pub(super) fn report_undelivered(
-    node: &Node,
-    actor: &str,
-    to: &StateKey,
-    error: &str,
-    is_new: bool,
-) {
-    let why = format!("to {}: {error}", actor_text(to));
-    report_error!(node, Problem::error("Undelivered", actor, &why), is_logged: is_new,
-        "a durable send cannot be delivered, and is retried: `durable list` in the shell shows such messages",
-        target: LOG_TARGET, node = %node.name(), error = %Escaped(&why));
+        let to = &wake_up.to.address;
+        report_undelivered(self.node(), &to.actor, &to.state_key(), &why, is_logged);
+    }
+
+    /// Stores the error with the first message of each channel, if that is due. Returns whether any has failed for the first time.
+    async fn fail_heads(&self, wake_up: &WakeUp, error: &str) -> Result<bool, TableError> {
+        let channels: OrdSet<_> = wake_up.channels.iter().cloned().collect();
+        let mut scan = HeadScan::of_channels(channels);
+        let mut is_new = false;
+        while let Some(heads) = self.next_heads(&mut scan).await? {
+            let now = millis(self.node().platform().wall_clock());
+            let mut changes = Vec::new();
+            for head in heads {
+                let Ok(Delivery { key, mut row }) = Delivery::if_due(&head, now) else { continue };
+                is_new |= row.failure.is_none();
+                row.on_failed(error, now);
+                changes.push(row.update(key));
+            }
+
+            let largest = changes.iter().map(change_bytes).max().unwrap_or(1);
+            for batch in changes.chunks(crate::VALUE_BYTES_MAX.div_ceil(largest)) {
+                self.change_rows(batch).await?;
+            }
+        }
+        Ok(is_new)
+    }
 }

@@ -47,6 +47,8 @@ pub(super) enum Request {
     Discard { key: Vec<u8> },
     /// Like `Relay`, but only store the mark, and answer `Done`. Answer `Applied` if the mark exists.
     Skip { host: NodeInstance, line: LineId, stamp: u64, number: u64 },
+    /// Like `Read`, but the first messages of these channels were retried or discarded, so their pauses are over.
+    ReadRepaired { channels: Vec<Channel>, position: Option<LogPosition> },
 }
 
 /// The reminder for which a call is made.

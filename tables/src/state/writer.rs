@@ -68,8 +68,11 @@ impl Writer {
     }
 
     /// Queues a commit for another attempt, ahead of the later ones.
+    ///
+    /// It is merged with them if that is safe, because a full store that has refused its rows may accept them together with the
+    /// deletion of others.
     fn put_back(&mut self, mut commit: Commit) {
-        if commit.rows.is_empty() {
+        if commit.rows.is_empty() || !commit.is_in_doubt {
             commit.append(std::mem::take(&mut self.waiting));
             self.waiting = commit;
         } else {

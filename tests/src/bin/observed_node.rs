@@ -181,7 +181,8 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             Supervisor::one_for_one().child(tills).start(&node).await?;
             let sender = node.keyed::<Till>("tills").get("ann");
             for kind in ["tills", "absent"] {
-                sender.pay(node.keyed(kind).get("bob"), (*error).to_owned()).await?;
+                let call = sender.pay(node.keyed(kind).get("bob"), (*error).to_owned());
+                call.idempotency_key(kind).await?;
             }
         }
         ["cut", peer] => return Ok(node.disconnect(&peer.parse()?)),

@@ -4,6 +4,7 @@ use starlings::prelude::*;
 use starlings::store::DurableFormat::{Embedded, Rows, Undecided};
 use starlings::store::{
     DatabaseError, RowAction, RowChange, RowTable, StateChange, StateKey, StateWrite, Store,
+    StoredState,
 };
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
@@ -136,5 +137,21 @@ async fn a_full_redis_refuses_further_rows_but_exchanges_one_for_another() -> Fa
     let mut write = StateWrite::new(key(), 1, 1, StateChange::Keep);
     write.rows = vec![change("old", RowAction::Take), put("new"), put("further")];
     assert!(matches!(store.write(&write).await, Err(DatabaseError::Unavailable(_))));
-    Ok(store.change_rows(&[put("new"), change("old", RowAction::Take)]).await?)
+    store.change_rows(&[put("new"), change("old", RowAction::Take)]).await?;
+
+    write.change = StateChange::Save(StoredState { bytes: vec![1], form: 0 });
+    let append = || change("sent", RowAction::Append("value".into()));
+    let take = || change("new", RowAction::Take);
+    for rows in
+        [vec![], vec![change("absent", RowAction::Delete)], vec![take(), append(), append()]]
+    {
+        write.rows = rows;
+        assert!(matches!(store.write(&write).await, Err(DatabaseError::Unavailable(_))));
+    }
+    write.rows = vec![take(), append()];
+    assert_eq!(store.write(&write).await?, Some(1));
+
+    let without_messages = StateKey { key: "other".into(), ..key() };
+    assert!(store.take_over(&without_messages, None, 1).await.is_err());
+    Ok(())
 }

@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
+use crate::http::get;
+use crate::prometheus::value;
 use crate::shop::Shop;
 use crate::until;
 
@@ -37,9 +39,27 @@ fn the_shell_retries_and_discards_messages_even_without_a_host() {
 }
 
 #[test]
+fn the_shell_frees_idempotency_keys_and_the_gauge_shows_it() {
+    let (shop, _) = shop_with_messages();
+    let gauge = |name| value(&get(shop.observer(), "/metrics").1, name, "");
+    until(|| gauge("starlings_idempotency_keys_bytes"), |bytes| *bytes > 0.0);
+    assert_eq!(gauge("starlings_idempotency_keys_limit_bytes"), f64::from(256 << 20));
+
+    assert_eq!(shop.ok("durable forget-keys till 5")["deleted"], 0);
+    let answer = shop.ok("durable forget-keys tills 1");
+    assert!(answer["deleted"] == 1 && answer["warning"].to_string().contains("runs again"));
+    assert_eq!(shop.ok("durable forget-keys tills 5 shop@a")["deleted"], 1);
+    until(|| gauge("starlings_idempotency_keys_bytes"), |bytes| *bytes == 0.0);
+
+    for arguments in ["tills", "tills -1", "tills all"] {
+        assert!(shop.refused(&format!("durable forget-keys {arguments}")).contains("COUNT"));
+    }
+}
+
+#[test]
 fn the_shell_switches_a_store_only_through_a_node_that_has_one() {
     let without_store = Shop::start("shop@b", None);
-    for command in ["durable list", "durable switch"] {
+    for command in ["durable list", "durable switch", "durable forget-keys tills 1"] {
         assert!(without_store.refused(command).contains("shop@b has no store"));
     }
 

@@ -84,9 +84,10 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
     let words = [&rules, &dashboard]
         .into_iter()
         .flat_map(|it| it.split(|one: char| !one.is_ascii_lowercase() && one != '_'));
-    // Only a process in a container has a memory limit, and this node runs no jobs.
+    // Only a process in a container has a memory limit. This node runs no jobs, and its store is a database that is down.
+    let absent = ["memory_limit", "_jobs_", "_idempotency_keys_", "_store_measurement"];
     let is_expected = |word: &&str| {
-        word.starts_with("starlings_") && !word.contains("memory_limit") && !word.contains("_jobs_")
+        word.starts_with("starlings_") && !absent.iter().any(|part| word.contains(part))
     };
     for name in words.filter(is_expected).collect::<BTreeSet<_>>() {
         assert!(!value(&metrics, name, "").is_nan(), "there is no metric {name}");
@@ -141,7 +142,7 @@ fn query_in_a_server(target: SocketAddr, dashboard: &str) {
         || query("rate(starlings_lag_seconds_count[1m])"),
         |answer| !answer["data"]["result"][0].is_null(),
     );
-    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 18);
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 20);
     for panel in serde_json::from_str::<Value>(dashboard).unwrap()["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let expr =

@@ -1,9 +1,11 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
+mod budget;
 mod clearing;
 mod deliveries;
 mod discards;
 mod fields;
+mod forgetting;
 mod jobs;
 mod operating;
 mod poison;

@@ -15,8 +15,8 @@ use starlings_runtime::{AnyPid, Node, RefError};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
+use crate::durable::receiver::Receiver;
 use crate::durable::sweep::SWEEP_INTERVAL;
-use crate::durable::waking::Receiver;
 use crate::durable::wire::{Request, Response};
 use crate::error::TableError;
 use crate::service::Tables;

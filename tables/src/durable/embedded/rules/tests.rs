@@ -159,6 +159,7 @@ impl Model {
             | Request::Repair { .. }
             | Request::Watch(_)
             | Request::Read { .. }
+            | Request::ReadRepaired { .. }
             | Request::Resume
             | Request::Remind { .. }
             | Request::Find { .. }
