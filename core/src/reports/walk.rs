@@ -44,21 +44,42 @@ impl Wait {
 
 /// Lists all supervision trees, depth first. Sibling supervisors are queried concurrently.
 pub(crate) async fn tree(node: &Node, wait: Wait) -> Vec<Line> {
-    let root = |pid: AnyPid| {
-        let info = node.actor_info(&pid);
-        let name = info.as_ref().and_then(|info| info.names.first().cloned());
-        let line = Line {
-            depth: 0,
-            id: name.unwrap_or_else(|| pid.to_string()),
-            pid: Some(pid),
-            type_name: "starlings.supervisor".to_owned(),
-            restarts: 0,
-            mailbox_len: info.map(|info| info.mailbox_len),
-            is_silent: None,
-        };
-        (line, true)
-    };
-    siblings(node.clone(), node.supervision_roots().into_iter().map(root).collect(), wait).await
+    let mut roots = Vec::new();
+    for pid in node.supervision_roots() {
+        roots.extend(local_line(node, pid, 0).map(|line| (line, true)));
+    }
+    for pid in node.unsupervised_owners() {
+        if let Some(line) = local_line(node, pid, 0) {
+            push_with_owned(node, line, &mut roots);
+        }
+    }
+    siblings(node.clone(), roots, wait).await
+}
+
+/// Describes a local actor of which no supervisor has a record. Returns `None` if it has exited.
+fn local_line(node: &Node, pid: AnyPid, depth: u32) -> Option<Line> {
+    let info = node.actor_info(&pid)?;
+    Some(Line {
+        depth,
+        id: info.names.into_iter().next().unwrap_or_else(|| pid.to_string()),
+        pid: Some(pid),
+        type_name: info.type_name,
+        restarts: 0,
+        mailbox_len: Some(info.mailbox_len),
+        is_silent: None,
+    })
+}
+
+/// Adds an actor that is no supervisor, and below it the supervisor of the children that it owns.
+fn push_with_owned(node: &Node, owner: Line, lines: &mut Vec<(Line, bool)>) {
+    let pid = owner.pid.as_ref().filter(|_| owner.depth < DEPTH_MAX);
+    let supervisor = pid.and_then(|pid| node.supervisor_owned_by(pid));
+    let owned = supervisor.and_then(|pid| local_line(node, pid, owner.depth + 1));
+
+    lines.push((owner, false));
+    if let Some(line) = owned {
+        lines.push((Line { id: "children".to_owned(), ..line }, true));
+    }
 }
 
 /// Returns these lines, with each supervisor followed by its descendants. The flag marks the supervisors.
@@ -99,12 +120,17 @@ async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Wait) -> Option<
         wait.next_deadline(),
         node.pid::<Supervisor>(&pid).which_children(),
     );
-    let line = |child: ChildInfo| {
+    let mut lines = Vec::new();
+    for child in asked.await.ok()?.ok()? {
         let ChildInfo { id, pid, type_name, restarts, is_supervisor, .. } = child;
         let info = pid.as_ref().and_then(|pid| node.actor_info(pid));
         let mailbox_len = info.map(|info| info.mailbox_len);
-        (Line { depth, id, pid, type_name, restarts, mailbox_len, is_silent: None }, is_supervisor)
-    };
-    let lines = asked.await.ok()?.ok()?.into_iter().map(line).collect();
+        let line = Line { depth, id, pid, type_name, restarts, mailbox_len, is_silent: None };
+        if is_supervisor {
+            lines.push((line, true));
+        } else {
+            push_with_owned(&node, line, &mut lines);
+        }
+    }
     Some(siblings(node, lines, wait).await)
 }

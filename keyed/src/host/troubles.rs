@@ -91,7 +91,9 @@ impl Troubles {
             let problem = Problem::error(kind, self.kind.as_str(), &cause).described(what);
             node.report_problem(problem.times(count as u64));
         }
-        if count == 0 || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
+        // The runtime logs a crash.
+        let is_logged = count > 0 && trouble != Trouble::Crash;
+        if !is_logged || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
             return;
         }
         *logged_at = Some(Instant::now());

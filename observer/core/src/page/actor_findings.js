@@ -93,9 +93,11 @@ function restarting({ events }) {
   const recent = events.filter(event => event.topic === 'children' && event.kind !== 'Restarted' && now() - event.at < NEWS_FOR);
   return [...groupBy(recent, event => `${event.pid} ${event.about}`).values()].map(all => {
     const { from, about, pid, kind, why, at } = all[0], hasGivenUp = kind === 'GaveUp', place = { view: hasGivenUp ? 'events' : 'supervision', node: from };
-    const title = hasGivenUp ? `The supervisor ${pid} has given up` : `${about} on ${from} has failed ${all.length > 1 ? `${all.length} times since` : 'at'} ${clock(all.at(-1).at, now())}`;
-    const method = events.find(event => event.is_supervised && event.why === why && Math.abs(event.at - at) < 100)?.method;
-    return { level: hasGivenUp ? 'warn' : levelOfFailures(all), state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}${method ? `, in the method ${method}` : ''}: ${why}`, place };
+    // The event of a remote child begins with that child's node.
+    const [, node = from, reason] = /^(?:on (\S+): )?(.*)$/s.exec(why ?? '');
+    const title = hasGivenUp ? `The supervisor ${pid} has given up` : `${about} on ${node} has failed ${all.length > 1 ? `${all.length} times since` : 'at'} ${clock(all.at(-1).at, now())}`;
+    const method = events.find(event => event.is_supervised && event.why === reason && Math.abs(event.at - at) < 100)?.method;
+    return { level: hasGivenUp ? 'warn' : levelOfFailures(all), state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}${method ? `, in the method ${method}` : ''}: ${reason}`, place };
   });
 }
 

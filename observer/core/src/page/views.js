@@ -140,8 +140,6 @@ const supervision = {
     for (const row of outline.rows) {
       above[row.depth] = row;
       row.failure = failures.get(`${above[row.depth - 1]?.pid} ${row.id}`)?.[0];
-      // The tries of a standby count as restarts.
-      if (!row.pid && !row.failure) row.restarts = null;
       row.isService = above[0]?.id === 'starlings.node';
     }
     // The report marks every supervisor at its depth limit as silent, without asking it.

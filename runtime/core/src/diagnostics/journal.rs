@@ -9,11 +9,8 @@ use std::fmt::{self, Write as _};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::actor::cell::AnyCell;
-use crate::diagnostics::activity::Activity;
 use crate::node::Node;
 use crate::pid::AnyPid;
-use crate::reason::ExitReason;
 
 /// The number of entries that a node keeps per topic, about 100 KB. Beyond it, the oldest entry is evicted.
 const ENTRIES_MAX: usize = 256;
@@ -176,30 +173,6 @@ impl Journal {
         let about = format_truncated(about_buffer, about);
         let why = format_truncated(why_buffer, why);
         ring.entries.push_back(Entry { at: Instant::now(), kind, about, serial, why, details });
-    }
-
-    /// Records the exit of an actor, unless it was a normal one.
-    pub(crate) fn note_end(&self, actor: &dyn AnyCell, reason: &ExitReason) {
-        let kind = match reason {
-            ExitReason::Normal | ExitReason::Shutdown => return,
-            // `Idle` is a passivated keyed actor, and `Stopped` is a ractor actor that was stopped with a reason.
-            ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => return,
-            ExitReason::Custom { kind, .. } if kind == ExitReason::REPLACED => return,
-            ExitReason::Killed => "Killed",
-            ExitReason::NoProc => "NoProc",
-            ExitReason::NoConnection => "NoConnection",
-            ExitReason::Panic(_) => "Panic",
-            ExitReason::Error(_) => "Error",
-            ExitReason::Custom { .. } => "Custom",
-        };
-        let core = actor.core();
-        let details = Details {
-            count: 0,
-            key: core.handoff().map(|it| format_truncated(String::new(), &it.address())),
-            method: actor.activity().and_then(Activity::note_failure),
-            is_supervised: Some(core.is_supervised() && core.parent().is_some()),
-        };
-        self.push((Topic::Failures, kind), &core.type_name(), Some(core.pid()), reason, details);
     }
 
     /// Returns the entries of all topics, newest first.

@@ -17,7 +17,43 @@ pub(super) struct NormalExit {
     at: Instant,
 }
 
+/// Whether a remote child's `Killed` only means that its node is shutting down, and that the child must run elsewhere.
+fn has_stopped_with_node(pid: &AnyPid, reason: &ExitReason) -> bool {
+    // If the session has ended since, the kill may have been part of that node's shutdown.
+    let is_unclear = *reason == ExitReason::Killed && !pid.is_local() && !pid.home().has_session();
+    is_unclear || pid.has_exited_with_node(reason)
+}
+
 impl Supervisor {
+    /// Logs the exit of a linked actor, and adds it to the journal if it is the failure of a child.
+    pub(super) fn record_child_exit(
+        &self,
+        key: Option<ChildKey>,
+        pid: &AnyPid,
+        reason: &ExitReason,
+        cx: &Cx<Self>,
+    ) {
+        let (node, supervisor) = (cx.node().name(), cx.pid().any());
+        let child = key.and_then(|key| self.id_of(key));
+        let has_moved = has_stopped_with_node(pid, reason);
+        if has_moved || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
+            let reason = if has_moved { const { &ExitReason::Shutdown } } else { reason };
+            tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");
+            return;
+        }
+
+        if let Some(line) = cx.node().admit_log_line("child exited") {
+            tracing::info!(%node, %supervisor, child, %pid, %reason, omitted = line.omitted, "child exited");
+        }
+        let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) else { return };
+        if pid.is_local() {
+            record_in_journal(supervisor, "Failed", child, reason);
+        } else {
+            let why = format_args!("on {}: {reason}", pid.node());
+            record_in_journal(supervisor, "Failed", child, &why);
+        }
+    }
+
     /// Returns the reason by which a restart is decided. For a remote child, it may differ from the reported one.
     pub(super) fn effective_reason(
         &self,
@@ -25,13 +61,9 @@ impl Supervisor {
         reason: ExitReason,
         cx: &Cx<Self>,
     ) -> ExitReason {
-        // If the session has ended since, the kill may have been part of that node's shutdown.
-        let is_unclear =
-            reason == ExitReason::Killed && !pid.is_local() && !pid.home().has_session();
-
         if self.has_finished_remotely(pid, cx) {
             ExitReason::Normal
-        } else if is_unclear || pid.has_exited_with_node(&reason) {
+        } else if has_stopped_with_node(pid, &reason) {
             ExitReason::NoConnection
         } else {
             reason

@@ -16,7 +16,7 @@ pub struct ChildInfo {
     pub pid: Option<AnyPid>,
     /// The name of the child's actor type.
     pub type_name: String,
-    /// How many times the child has been restarted.
+    /// How many times the child has been restarted. The attempts of a standby to start do not count.
     pub restarts: u64,
     /// Whether the child is itself a supervisor.
     pub is_supervisor: bool,

@@ -285,7 +285,9 @@ fn report_panic(node: &Node, supervisor: &AnyPid, reason: &ExitReason) {
 fn log_restart(node: &Node, supervisor: &AnyPid, child: &str, pid: &AnyPid) {
     let logged = catch_panic(|| {
         record_in_journal(supervisor, "Restarted", child, &"");
-        tracing::info!(node = %supervisor.node(), %supervisor, child, %pid, "child restarted");
+        if let Some(line) = node.admit_log_line("child restarted") {
+            tracing::info!(node = %supervisor.node(), %supervisor, child, %pid, omitted = line.omitted, "child restarted");
+        }
     });
     if let Err(reason) = logged {
         let _ = catch_panic(|| report_panic(node, supervisor, &reason));

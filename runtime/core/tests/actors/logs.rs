@@ -70,12 +70,38 @@ async fn the_exit_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     let _listening = log.listen();
     let ended: Pid<Counter> = a.spawn::<Counter>(1).await.unwrap();
     let _alive = b.spawn::<Counter>(1).await.unwrap();
-    a.stop(&ended, ExitReason::error("enough"));
+    a.stop(&ended, ExitReason::Shutdown);
     a.monitor(&ended).await;
     // The exit of the monitor's own endpoint is logged too.
     let end = format!("actor exited node=a@h pid={ended}");
     eventually("it is logged", async || !lines_containing(&log, &end).is_empty()).await;
-    assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Error: enough");
+    assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Shutdown");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_without_a_supervisor_are_warnings_at_a_limited_rate() {
+    let (node, log) = (node("a@h"), Log::default());
+    let _listening = log.listen_at(Level::INFO);
+    let fail = async || {
+        let pid: Pid<Counter> = node.spawn::<Counter>(1).await.unwrap();
+        let ended = node.monitor(&pid);
+        node.stop(&pid, ExitReason::error("enough"));
+        ended.await;
+    };
+
+    for _ in 0..1000 {
+        fail().await;
+    }
+    let lines = lines_containing(&log, "actor failed");
+    assert_eq!(lines.len(), 20);
+    assert!(
+        lines[0].starts_with("WARN") && lines[0].ends_with("reason=Error: enough"),
+        "{lines:?}"
+    );
+
+    tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+    fail().await;
+    assert!(lines_containing(&log, "actor failed")[20].ends_with("omitted=980"));
 }
 
 #[tokio::test(start_paused = true)]
