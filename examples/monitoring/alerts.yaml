@@ -87,7 +87,7 @@ groups:
         # At the limit, all durable actors refuse calls with new keys.
         expr: starlings_idempotency_keys_bytes >= 0.75 * starlings_idempotency_keys_limit_bytes
         labels: {severity: warning}
-        annotations: {summary: "Idempotency keys are filling the tables on {{ $labels.node }}: lower `idempotency_secs`, and see `durable forget-keys` in the shell"}
+        annotations: {summary: "Idempotency keys are filling the tables on {{ $labels.node }}: free some with `durable forget-keys` in the shell, and then lower `idempotency_secs`"}
       - alert: StarlingsRedisNearLimit
         # The limit is 0 if Redis has no `maxmemory`.
         expr: >-

@@ -165,7 +165,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, node: a@h}
-            exp_annotations: {summary: "Idempotency keys are filling the tables on a@h: lower `idempotency_secs`, and see `durable forget-keys` in the shell"}
+            exp_annotations: {summary: "Idempotency keys are filling the tables on a@h: free some with `durable forget-keys` in the shell, and then lower `idempotency_secs`"}
       - {alertname: StarlingsRedisNearLimit, eval_time: 7m}
       - alertname: StarlingsRedisNearLimit
         eval_time: 8m

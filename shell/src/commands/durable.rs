@@ -40,16 +40,21 @@ pub(super) async fn switch(session: &mut Session, words: Words<'_>) -> Outcome {
 
 pub(super) async fn forget_keys(session: &mut Session, mut words: Words<'_>) -> Outcome {
     const WARNING: &str = "a retry of a call whose key was deleted runs again";
+    const NONE: &str =
+        "KIND is the name of a kind of keyed actors, or a singleton's name after a slash";
 
     let kind = words.need("KIND")?;
     let count = words.parse("COUNT")?;
     let target = target(session, words).await?;
 
     match Control::forget_keys_on(&session.node, &target, &kind, count, CONTROL_TIMEOUT).await {
-        Ok(Ok(deleted)) => Ok(Answer {
-            value: json!({ "deleted": deleted, "warning": WARNING }),
-            text: Some(format!("idempotency keys deleted: {deleted}\nwarning: {WARNING}\n")),
-        }),
+        Ok(Ok(deleted)) => {
+            let remark = if deleted == 0 { NONE.to_owned() } else { format!("warning: {WARNING}") };
+            Ok(Answer {
+                value: json!({ "deleted": deleted, "warning": WARNING }),
+                text: Some(format!("idempotency keys deleted: {deleted}\n{remark}\n")),
+            })
+        }
         Ok(Err(why)) => Err(Failure::new("Failed", why)),
         Err(CallError::NoProc | CallError::BadMessage(_)) => Err(not_supported(&target)),
         Err(error) => Err(Failure::new(

@@ -57,7 +57,8 @@ impl Tables {
     /// expire soonest. For a singleton, pass its name after a slash, as in `"/treasury"`.
     ///
     /// **A retry of a call whose key was deleted runs the handler again.** Use this when keys fill the store, since a lower
-    /// `idempotency_secs` applies only to new ones. The shell's command is `durable forget-keys`.
+    /// `idempotency_secs` applies only to new ones. Lower it afterwards, or the newest keys would expire soonest. The shell's command
+    /// is `durable forget-keys`.
     ///
     /// # Errors
     /// `Store`, after which some keys may have been deleted. `Failed` if the store has the [format](Self::durable_format) `Embedded`.
@@ -94,6 +95,10 @@ impl Tables {
         // This also includes the keys of a retention that never ends, whose time is `u64::MAX`.
         let mut rest = beginning_with(bytes_of(name));
         let prefix_bytes = expiring_before(name, 0).to.len();
+
+        // Otherwise a large count would go on to delete each new key as soon as it is stored.
+        let stored_len = self.measure_rows(EXPIRIES, rest.clone()).await?.len;
+        let count = count.min(usize::try_from(stored_len).unwrap_or(usize::MAX));
         while *deleted_count < count {
             let len = PAGE_LEN.min(count - *deleted_count);
             let mut rows = self.read_rows(EXPIRIES, std::slice::from_ref(&rest), len).await?.rows;

@@ -3,16 +3,18 @@
 //! A wake-up takes a *slot* until its receiver has committed a page of messages, so the slots limit what delivery asks of the hosts
 //! and the store. Three rules keep a fan-out, or receivers that fail or hang, from delaying other channels:
 //!
-//! - Receivers wait in *lanes*, one for each kind and [`Cause`]. Lanes take turns, and each leaves as many slots free as it takes.
+//! - Receivers wait in *lanes*, one for each kind, host and [`Cause`]. Lanes take turns, and each leaves as many slots free as it takes.
 //! - A lane serves its oldest and its newest receiver alternately.
 //! - A wake-up that takes much longer than others loses its slot, although it continues until its call times out.
 //!
+//! Receivers that hang still slow down the others of their own lane, which then passes about half of the slots each second.
 //! The queue may forget any channel, because a [sweep](super::sweep) finds every message.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::NodeId;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Namespace;
 use tokio::time::Instant;
@@ -80,6 +82,7 @@ pub(super) struct Head {
 struct LaneId {
     cause: Cause,
     namespace: Namespace,
+    host: Option<NodeId>,
 }
 
 #[derive(Default)]
@@ -109,7 +112,7 @@ struct Slot {
 
 impl LaneId {
     fn of(cause: Cause, to: &Recipient) -> Self {
-        Self { cause, namespace: to.address.namespace.clone() }
+        Self { cause, namespace: to.address.namespace.clone(), host: to.host.clone() }
     }
 }
 

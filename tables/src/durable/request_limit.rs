@@ -75,5 +75,5 @@ fn warn(node: &Node, bytes: usize) {
     drop(warned_at);
 
     tracing::warn!(target: LOG_TARGET, node = %node.name(), bytes, bytes_max = TABLES_BYTES_MAX,
-        "idempotency keys and replies have filled three quarters of their room in the tables, and at the limit calls with new keys are refused: lower `idempotency_secs` or use a database, and free stored keys with `durable forget-keys` in the shell");
+        "idempotency keys and replies have filled three quarters of their room in the tables, and at the limit calls with new keys are refused: free some with `durable forget-keys` in the shell, and then lower `idempotency_secs` or use a database");
 }

@@ -199,7 +199,8 @@ impl Instance {
         for (to, bytes) in sent_bytes {
             let key = to.state_key();
             if let Some(receiver) = receivers.iter().find(|receiver| receiver.name == to.actor) {
-                let (to, channel) = (Recipient::at(*receiver, to), Channel::new(&self.key, &key));
+                let to = Recipient::located(self.tables.node(), *receiver, to);
+                let channel = Channel::new(&self.key, &key);
                 self.tables.change_queue(|queue, _| queue.on_announced(&to, channel));
             }
             row_storage.backlogs.on_sent(&self.tables, key, bytes);

@@ -4,8 +4,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::RefError;
 use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::{Namespace, registry_of};
+use starlings_runtime::{Node, NodeId, RefError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -23,7 +24,8 @@ use crate::service::Tables;
 use crate::state::custody::may_have_other_store;
 use crate::state::instance::Instance;
 
-/// The slots of a node's queue if it has a database. One fan-out takes half of them, so a caller's statement waits behind 128 others.
+/// The slots of a node's queue if it has a database. A fan-out takes at most half of them for one host, so a caller's statement waits
+/// behind 128 others.
 const DATABASE_SLOTS_MAX: usize = 256;
 
 /// The slots with the tables, which commit concurrent writes together, and so need more of them to reach their rate.
@@ -34,6 +36,8 @@ const TABLES_SLOTS_MAX: usize = 512;
 pub(super) struct Recipient {
     pub(super) address: Arc<Address>,
     pub(super) via: Via,
+    /// The node of a keyed actor, if a sender has looked it up. A host that is lost but not yet down must not delay the others.
+    pub(super) host: Option<NodeId>,
 }
 
 #[derive(Clone)]
@@ -58,7 +62,18 @@ struct DriverState {
 
 impl Recipient {
     pub(super) fn at(receiver: Receiver, address: Address) -> Self {
-        Self { address: Arc::new(address), via: Via::Call(receiver) }
+        Self { address: Arc::new(address), via: Via::Call(receiver), host: None }
+    }
+
+    /// Like [`Recipient::at`], for an actor that may run on any node.
+    pub(super) fn located(node: &Node, receiver: Receiver, address: Address) -> Self {
+        let host = match (&address.namespace, registry_of(node)) {
+            (Namespace::Kind(kind), Some(registry)) => {
+                registry.node_of_key(node, kind, &address.key)
+            }
+            _ => None,
+        };
+        Self { host, ..Self::at(receiver, address) }
     }
 
     pub(super) fn of(receiver: Receiver, channel: &Channel) -> Self {

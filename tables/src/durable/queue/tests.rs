@@ -11,7 +11,7 @@ const SECOND: Duration = Duration::from_secs(1);
 fn to(kind: &str, key: usize) -> Recipient {
     let namespace = Namespace::Kind(kind.to_owned());
     let address = Address { actor: String::new(), namespace, key: key.to_string() };
-    Recipient { address: Arc::new(address), via: Via::Instance(Weak::new()) }
+    Recipient { address: Arc::new(address), via: Via::Instance(Weak::new()), host: None }
 }
 
 fn channel(number: usize) -> Channel {

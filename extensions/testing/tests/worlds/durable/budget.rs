@@ -1,5 +1,6 @@
 //! Delivery leaves room for callers and healthy channels, and does not read the messages that wait behind failing ones.
 
+use starlings::NodeId;
 use starlings::store::{
     self, Acquired, Answer, Claim, ClaimId, HeldKey, Loaded, LockSpace, Renewal, Renewed,
     RowChange, RowPage, RowRange, RowTable, RowsSize, StateKey, StateRange, StateWrite,
@@ -45,6 +46,11 @@ impl Clerk {
         self.0 += 1;
         outside.effects.fetch_add(1, SeqCst);
         Ok(())
+    }
+
+    #[call]
+    fn host(&self, cx: &mut Cx<Self>) -> NodeId {
+        cx.node().name().clone()
     }
 
     #[call]
@@ -207,6 +213,25 @@ fn a_fan_out_to_sleeping_or_running_actors_leaves_room_for_callers() {
             }
         }
         Fallible::Ok(())
+    });
+}
+
+#[test]
+#[ignore = "second tier"]
+fn a_lost_host_does_not_delay_the_receivers_on_other_hosts() {
+    seeds(1).run(async |world| {
+        let [a, b] = start_pooled(&world, ["a", "b"], &Arc::default()).await?;
+        let senders_host = clerk(&a, "sender").host().await?;
+        let (live, lost) = if senders_host == *a.name() { (a, b) } else { (b, a) };
+        let mut live_count = 0;
+        for key in 0..CROWD {
+            live_count += u64::from(clerk(&live, &key.to_string()).host().await? == senders_host);
+        }
+        assert!((CROWD / 5..CROWD * 4 / 5).contains(&live_count));
+
+        world.power_off(&lost);
+        post(&live, "", CROWD, 1).await?;
+        until_filed(&live, live_count, ms(2 * CROWD)).await
     });
 }
 

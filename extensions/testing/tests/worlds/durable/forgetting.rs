@@ -65,6 +65,30 @@ fn two_deletions_at_once_count_each_key_once_and_spare_the_memos_of_reminders() 
 }
 
 #[test]
+fn a_large_count_does_not_go_on_to_delete_new_keys() {
+    on_each(&[Store::Database], bank, async |_, node| {
+        let deposit = |key: u32, count: u32| {
+            let account = account(&node, &key.to_string());
+            tokio::spawn(async move {
+                for id in 0..count {
+                    account.deposit(1).idempotency_key(&id.to_string()).await.unwrap();
+                }
+            })
+        };
+        deposit(0, 20).await?;
+
+        let callers: Vec<_> = (1..9).map(|key| deposit(key, 50)).collect();
+        sleep(ms(30)).await;
+        let deleted = node.tables().forget_idempotency_keys("accounts", usize::MAX).await?;
+        assert!((20..150).contains(&deleted), "{deleted}");
+        for caller in callers {
+            caller.await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_store_without_rows_advises_the_switch() {
     on_each(&[Store::OldDatabase], bank, async |_, node| {
         let error = node.tables().forget_idempotency_keys("accounts", 1).await.unwrap_err();
