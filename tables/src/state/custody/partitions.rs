@@ -133,6 +133,9 @@ impl Side {
     pub(super) fn check(&mut self, presence: impl Fn(&NodeId) -> Presence) {
         if !matches!(self.phase, Phase::Minority { .. }) && self.list.is_minority(&presence) {
             self.phase = Phase::Minority { is_answered: false };
+            // The node may read no list until it returns, and the rounds before the loss must not count then.
+            self.lost = self.list.with(&presence, Presence::Lost).cloned().collect();
+            self.lost_rounds = 0;
         }
     }
 
@@ -148,8 +151,10 @@ impl Side {
             return self.challenge(was_minority && before.is_challenged, before.version, sight);
         }
         let is_settled = self.lost_rounds >= ROUNDS_MIN;
-        // A node that returns still claims the shards and names of the hosts that it has not heard from again.
-        if was_minority && !(is_settled || (self.lost.is_empty() && sight.is_informed)) {
+        // A node that returns still claims the shards and names of the hosts that it has not heard from again. Where its
+        // claims win, the other instances need a round to store what they are handling.
+        let has_returned = self.lost.is_empty() && self.lost_rounds > 0 && sight.is_informed;
+        if was_minority && !(is_settled || has_returned) {
             return None;
         }
         let hosts = self.wanted_hosts(sight, is_settled);

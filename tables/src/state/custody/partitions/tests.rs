@@ -69,9 +69,22 @@ fn only_the_larger_side_of_a_partition_continues() {
         }
         assert_eq!(cluster.verdict(2), SideVerdict::CutOff);
         cluster.split(&[Some(0); 3]);
-        cluster.run(1);
+        cluster.run(2);
         assert_eq!(cluster.verdict(2), SideVerdict::Majority);
     }
+}
+
+#[test]
+fn a_node_that_was_also_without_the_store_waits_for_a_round_after_its_return() {
+    let mut cluster = Cluster::new(3);
+    cluster.run(5);
+    let own = cluster.nodes[2].0.clone();
+    cluster.nodes[2].2.check(|it| if *it == own { Presence::Connected } else { Presence::Lost });
+
+    cluster.run(1);
+    assert_eq!(cluster.verdict(2), SideVerdict::Unknown);
+    cluster.run(1);
+    assert_eq!(cluster.verdict(2), SideVerdict::Majority);
 }
 
 #[test]
