@@ -37,8 +37,8 @@ mod tests;
 pub const LANE_BYTES_SOFT: usize = 512 << 10;
 
 /// The number of buffered bytes of replication above which its larger batches are refused. The program's messages wait behind
-/// these bytes, so it is less than their own limit. The rest of [`LANE_BYTES_SOFT`] is left for small batches, so that the copy
-/// of a cache delays no acknowledgement and no change of a name.
+/// these bytes, so it is less than their own limit. The rest of [`LANE_BYTES_SOFT`] is left for small batches, and for the first
+/// batch of each service, so that the copy of a cache delays no acknowledgement and no change of a name.
 const BACKGROUND_BYTES_SOFT: usize = LANE_BYTES_SOFT / 2;
 
 /// The size in bytes up to which a batch of replication is small. A cache's report about 100 replicas fits.
@@ -78,6 +78,8 @@ struct Buffer {
     request_bytes: usize,
     /// The number of buffered bytes that belong to replication.
     background_bytes: usize,
+    /// The services whose larger batches are among them.
+    background_senders: Vec<LaneKey>,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
     /// The sequence number of the open frame, or of the next frame if none is open.
@@ -176,7 +178,7 @@ impl Lane {
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
         } else if envelope.is_background() {
-            buffer.admit_background(envelope.len())?;
+            buffer.admit_background(sender, envelope.len())?;
         } else {
             buffer.admit(urgency, envelope.len())?;
         }
@@ -246,6 +248,7 @@ impl Lane {
         buffer.bytes = Vec::new();
         buffer.request_bytes = 0;
         buffer.background_bytes = 0;
+        buffer.background_senders.clear();
         buffer.open_frame = None;
         drop(buffer);
 
@@ -324,6 +327,7 @@ impl Lane {
             std::mem::swap(&mut buffer.bytes, batch);
             buffer.in_flight = batch.len();
             buffer.background_bytes = 0;
+            buffer.background_senders.clear();
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
             let senders = std::mem::take(&mut buffer.senders);
             drop(buffer);
@@ -380,15 +384,19 @@ impl Buffer {
         Ok(())
     }
 
-    fn admit_background(&mut self, bytes: usize) -> Result<(), AppendError> {
+    fn admit_background(&mut self, sender: LaneKey, bytes: usize) -> Result<(), AppendError> {
         let is_small = bytes <= SMALL_BATCH_BYTES_MAX;
-        let limit = if is_small { LANE_BYTES_SOFT } else { BACKGROUND_BYTES_SOFT };
+        let is_first = !is_small && !self.background_senders.contains(&sender);
+        let limit = if is_small || is_first { LANE_BYTES_SOFT } else { BACKGROUND_BYTES_SOFT };
         if self.phase == Phase::Open && self.background_bytes >= limit {
             return Err(AppendError::Overloaded);
         }
 
         self.admit(Urgency::Forced, bytes)?;
         self.background_bytes += bytes;
+        if is_first {
+            self.background_senders.push(sender);
+        }
         Ok(())
     }
 

@@ -100,14 +100,17 @@ async fn soft_limit_refuses_until_the_writer_has_taken_what_waits() {
 
 #[test]
 fn replication_and_casts_leave_each_other_room() {
-    let replicate = |lane: &Lane, bytes| {
+    let replicate_as = |service, lane: &Lane, bytes| {
         let mut batch = Envelope::from(vec![7; bytes]);
         batch.set_background(true);
-        lane.append(LaneKey(2), Urgency::Refusable, &batch)
+        lane.append(LaneKey(service), Urgency::Refusable, &batch)
     };
+    let replicate = |lane: &Lane, bytes| replicate_as(2, lane, bytes);
     let lane = Lane::default();
     while replicate(&lane, 32 << 10).is_ok() {}
     assert_eq!(replicate(&lane, 100), Ok(()), "a small batch passes the large ones");
+    assert_eq!(replicate_as(3, &lane, 32 << 10), Ok(()), "so does one batch of another service");
+    assert_eq!(replicate_as(3, &lane, 32 << 10), Err(AppendError::Overloaded));
     while replicate(&lane, 4 << 10).is_ok() {}
     let replicated = lane.queued();
     assert!(replicated < LANE_BYTES_SOFT + (8 << 10));

@@ -27,6 +27,9 @@ pub const RELAY_REQUESTS_SINCE: u32 = 4;
 /// How long a node waits for each node before it to relay a conflict. It exceeds the delay of most links.
 const RELAY_TURN: Duration = Duration::from_millis(250);
 
+/// The most turns that a node waits, since in a large cluster the only node that sees a conflict may be the last.
+const TURNS_MAX: usize = 16;
+
 impl State {
     /// Records the version of a peer that has connected. It may have replaced an earlier incarnation.
     pub(super) fn note_version(&mut self, peer: &NodeInstance, version: u32) {
@@ -125,6 +128,6 @@ impl State {
     /// How long a conflict lasts before this node relays it. The nodes take their turns in the order of their names.
     fn relay_wait(&self) -> Duration {
         let before = self.facts.own().lacking().take_while(|(peer, _)| *peer < self.me());
-        RELAY_AFTER + RELAY_TURN * u32::try_from(before.count()).unwrap_or(u32::MAX)
+        RELAY_AFTER + RELAY_TURN * u32::try_from(before.take(TURNS_MAX).count()).unwrap_or(u32::MAX)
     }
 }

@@ -242,7 +242,8 @@ impl Shared {
         let node = self.node.get().and_then(Weak::upgrade).map(Node);
         let mut due = Due { actions: Vec::new(), next: None };
         self.record_notes(node.as_ref(), &mut |waits| {
-            due.actions.extend(waits.sweep(now).into_iter().map(TimerAction::Wake));
+            // A wait may have begun since `now`, and would then expire early.
+            due.actions.extend(waits.sweep(Instant::now()).into_iter().map(TimerAction::Wake));
             if waits.is_sweeping() {
                 due.next = Some(now + SWEEP);
             }

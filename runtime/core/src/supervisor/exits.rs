@@ -33,7 +33,7 @@ impl Supervisor {
         reason: &ExitReason,
         cx: &Cx<Self>,
     ) {
-        let (node, supervisor) = (cx.node().name(), cx.pid().any());
+        let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
         let child = key.and_then(|key| self.id_of(key));
         let has_moved = has_stopped_with_node(pid, reason);
         if has_moved || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {

@@ -15,7 +15,7 @@ use super::reports::Report;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::node::Node;
-use crate::proto::supervision::{ChildKey, Sight, Standing};
+use crate::proto::supervision::{ChildKey, Standing, Turns};
 use crate::proto::timeouts::INTRODUCTION_MAX;
 use crate::scheduling::first::first;
 
@@ -48,7 +48,7 @@ impl Supervisor {
         }
         let Some(watched) = self.watched_names.get_mut(&key) else { return false };
         watched.introduction = Introduction::WithinStart;
-        watched.candidacy.publish(Standing::Ready as u8);
+        watched.candidacy.publish(Turns::STARTING);
 
         let (cancel, cancelled) = oneshot::channel();
         self.starts_in_progress.insert(key, cancel);
@@ -80,13 +80,19 @@ impl Supervisor {
         }
 
         let is_wanted = self.starts_in_progress.remove(&key).is_some() && !cx.node().is_leaving();
-        let sight = cx.node().registry().and_then(|names| self.observe_name(key, names, cx));
-        let is_first = matches!(sight, Some(Sight::Free { rank: 0, .. }));
+        let name = self.cluster_name_of(key).unwrap_or_default();
+        let is_first = cx.node().registry().is_some_and(|names| {
+            let all = names.candidates(cx.node(), &name);
+            names.owner(cx.node(), &name).is_none()
+                && Turns::rank_with(&name, cx.pid().any(), Turns::STARTING, &all) == 0
+        });
         if is_wanted && is_first && !self.has_finished_elsewhere(key, cx) {
             return self.place_and_start(key, cx);
         }
 
-        let name = self.cluster_name_of(key).unwrap_or_default();
+        if let Some(watched) = self.watched_names.get_mut(&key) {
+            watched.candidacy.publish(Standing::Ready as u8);
+        }
         self.reports.reporter(key).report(Err(SpawnError::NameTaken(name)));
     }
 

@@ -68,6 +68,55 @@ fn hosts_that_start_together_on_a_slow_network_run_each_key_once() {
     });
 }
 
+/// A child that cannot start without the singleton of this name.
+struct Client;
+
+#[actor(spawnable = false)]
+impl Client {
+    async fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, RefError> {
+        cx.node().names().get::<Worker>(&name).ping().await?;
+        Ok(Self)
+    }
+}
+
+/// The names differ in which node they favour. The second supervisor sees the first one's candidacy, and becomes a standby.
+#[test]
+fn a_supervisor_that_is_starting_runs_the_singleton_before_its_next_child() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
+        fix_delay(&world, ms(50));
+        for name in (0..6).map(|number| number.to_string()) {
+            let starts = Starts::default();
+            let start = async |(node, place): (&Node, u32)| {
+                sleep(ms(75) * place).await;
+                let tree = Supervisor::one_for_one().child(starts.singleton(&name));
+                tree.child(spec::<Client>(name.clone())).start(node).await.unwrap();
+            };
+            join_all(nodes.iter().zip(0..).map(start)).await;
+            assert_eq!(starts.count(), 1);
+        }
+    });
+}
+
+#[test]
+fn a_relay_outlasts_a_reset_of_the_connection_to_the_node_that_needs_it() {
+    simulate(async |world| {
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder).await;
+        world.partition(&[&a], &[&b]);
+        sleep(secs(10)).await;
+        let starts = Starts::default();
+        supervise(&a, starts.singleton("one")).await;
+        supervise(&b, starts.singleton("one")).await;
+        sleep(secs(20)).await;
+
+        let count = starts.count();
+        let has_a_won = c.names().whereis("one").unwrap().node() == a.name();
+        world.reset(if has_a_won { &b } else { &a }, &c);
+        sleep(secs(10)).await;
+        assert_eq!(starts.count(), count);
+    });
+}
+
 /// The later supervisors begin before, during and after the first one's wait for its peers.
 #[test]
 fn supervisors_that_start_together_on_a_slow_network_run_one_singleton() {

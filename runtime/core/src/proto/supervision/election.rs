@@ -72,7 +72,7 @@ pub enum Sight {
     Free {
         /// The number of candidates ahead of this one: see [`Turns::rank`].
         rank: u32,
-        /// Whether the node of the last owner was lost.
+        /// Whether the node of the last owner was lost, or an owner may be about to appear for another reason.
         is_lost: bool,
     },
 }
@@ -132,12 +132,21 @@ impl Turns<()> {
     /// What a supervisor publishes in place of a [`Standing`] once the singleton has finished its work.
     pub const FINISHED: u8 = 1;
 
+    /// What a supervisor publishes while its own start waits for the introduction. It comes before standbys, because a supervisor
+    /// cannot start a standby until its other children have started, and they may need the singleton.
+    pub(crate) const STARTING: u8 = 25;
+
     /// Returns how many candidates come before `me`. `all` lists the candidates with their published priorities.
     #[must_use]
     pub fn rank(name: &str, me: (&AnyPid, Standing), all: &[(AnyPid, u8)]) -> u32 {
         let (own_pid, own_standing) = me;
+        Self::rank_with(name, own_pid, own_standing as u8, all)
+    }
+
+    /// Like [`Turns::rank`], for any published priority.
+    pub(crate) fn rank_with(name: &str, own_pid: &AnyPid, own: u8, all: &[(AnyPid, u8)]) -> u32 {
         let weight = Self::weights(name);
-        let own_weight = weight(own_pid, own_standing as u8);
+        let own_weight = weight(own_pid, own);
 
         let ahead = all
             .iter()
