@@ -1,9 +1,12 @@
-//! The reports `names` and `groups`. They read the lookup tables, so that a long report blocks no registration.
+//! The reports `names`, `groups` and `group_members`. They read the lookup tables, so that a long report blocks no
+//! registration.
 
-use starlings_replication::Reports;
+use starlings_replication::{Reports, Rows};
 use starlings_runtime::Node;
 
-/// Adds both reports to a node.
+use crate::DEFAULT_SCOPE;
+
+/// Adds the reports to a node.
 #[doc(hidden)]
 pub fn add_reports(node: &Node) {
     let reports = Reports::of(node);
@@ -27,4 +30,36 @@ pub fn add_reports(node: &Node) {
             });
         },
     );
+    reports.add_blocking("group_members", &["pid", "node"], group_members);
+}
+
+/// Pushes one page of a group's members, in pid order. The other members are only counted.
+fn group_members(node: &Node, rows: &mut Rows) {
+    let Some(filter) = rows.take_filter() else { return };
+    let whole = MembersPage { skip: 0, scope: DEFAULT_SCOPE, group: &filter };
+    let page = MembersPage::parse(&filter).unwrap_or(whole);
+    let members = crate::groups::members_in(node, page.scope, page.group);
+
+    let indexes = (page.skip..members.len()).take(rows.limit());
+    rows.count_omitted(members.len() - indexes.len());
+    for pid in indexes.filter_map(|index| members.get(index)) {
+        let home = pid.node().as_str().into();
+        rows.push([pid.into(), home]);
+    }
+}
+
+/// The filter of the report `group_members`.
+struct MembersPage<'a> {
+    skip: usize,
+    scope: &'a str,
+    group: &'a str,
+}
+
+impl<'a> MembersPage<'a> {
+    /// Parses the fields, which are separated by tabs. The group is last, because its name may contain any character.
+    fn parse(filter: &'a str) -> Option<Self> {
+        let (skip, rest) = filter.split_once('\t')?;
+        let (scope, group) = rest.split_once('\t')?;
+        Some(Self { skip: skip.parse().ok()?, scope, group })
+    }
 }

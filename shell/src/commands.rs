@@ -2,6 +2,7 @@
 
 mod actors;
 pub(crate) mod attached;
+mod attached_lookups;
 mod attached_placed;
 pub(crate) mod caches;
 mod control;

@@ -20,6 +20,8 @@ enum Subject {
     Names,
     Pids,
     Reports,
+    Groups,
+    Caches,
 }
 
 /// Returns where the completed part starts, and the possible completions. `list` is given the part that has been typed.
@@ -41,6 +43,10 @@ fn candidates(
     let Some((command, _)) = command.filter(|_| found.is_empty() && !is_help) else {
         return (line.len() - typed.len(), found);
     };
+    let command = match attached::attached_form(command.name) {
+        Some(attached) if is_attached => attached,
+        Some(_) | None => command,
+    };
     let (before, word) = typed.rsplit_once(' ').unwrap_or_default();
     let Some(position) =
         before.split_whitespace().count().checked_sub(command.name.split(' ').count())
@@ -57,6 +63,8 @@ fn candidates(
         ("whereis" | "unregister" | "global whereis" | "global unregister", "NAME") => {
             list(Subject::Names, word)
         }
+        (_, "GROUP") => list(Subject::Groups, word),
+        (_, "CACHE") => list(Subject::Caches, word),
         (_, "NODE") => list(Subject::Nodes, word),
         (_, "PID" | "PID|NAME") if word.starts_with('<') => list(Subject::Pids, word),
         (_, "PID") if !takes_names => list(Subject::Pids, word),

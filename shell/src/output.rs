@@ -74,7 +74,7 @@ fn print_json<T: Serialize>(
 }
 
 /// `serde_json` escapes only the controls of ASCII. The others can steer a terminal too, and occur only within strings.
-fn escape_controls(json: &str) -> String {
+pub(crate) fn escape_controls(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {
         if character > '~' && Escaped(character).to_string().starts_with('\\') {

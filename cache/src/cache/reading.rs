@@ -106,7 +106,7 @@ impl Cache {
         entries.into_iter().filter(|entry| !self.is_expired(entry)).map(CacheEntry).collect()
     }
 
-    fn is_expired(&self, entry: &Entry) -> bool {
+    pub(super) fn is_expired(&self, entry: &Entry) -> bool {
         // An entry without an expiry does not pay for reading the clock.
         entry.end().is_some() && entry.is_over(self.driver.now())
     }

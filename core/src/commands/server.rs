@@ -2,8 +2,7 @@
 //!
 //! An attached shell runs beside the program, and not in it. Any node can then be attached to, even a blocked one, and
 //! no program links a line editor. The program lists the actor types that the shell may call, so other types cost no
-//! code, and cannot be called by mistake. The price is that an attached shell cannot read the values of caches and
-//! tables.
+//! code, and cannot be called by mistake. The price is that an attached shell cannot read the values of tables.
 
 use std::sync::Arc;
 use std::time::Duration;

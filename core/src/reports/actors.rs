@@ -22,6 +22,10 @@ const RATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// How long a sample is kept. Five minutes is longer than the interval of a metrics scraper.
 const SAMPLE_TTL: Duration = Duration::from_secs(5 * 60);
 
+/// Most rows of the library's own actors that are held back until the program's have been pushed. A node has about thirty
+/// such actors, and more with each peer, cache and supervisor.
+const HELD_BACK_MAX: usize = 4096;
+
 const ACTORS: &[&str] = doing::columns_after![
     "pid",
     "type",
@@ -105,14 +109,30 @@ pub(super) fn add(reports: &Reports) {
             }
         });
     });
-    reports.add_blocking("actors", ACTORS, move |node, rows| {
-        sampler.sample(node, |seen, activity| {
-            if let Some(row) = actor_row(seen, activity) {
-                rows.push(row);
-            }
-        });
-    });
+    reports.add_blocking("actors", ACTORS, move |node, rows| actors(&sampler, node, rows));
     reports.add_blocking("types", TYPES, move |node, rows| types(&of_types, node, rows));
+}
+
+/// Pushes the program's actors before the library's, so that a limit keeps the program's among rows that sort equally.
+fn actors(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
+    let mut held_back = Vec::new();
+    sampler.sample(node, |seen, activity| {
+        let Some(row) = actor_row(seen, activity) else { return };
+        if is_internal(seen.type_name) && held_back.len() < HELD_BACK_MAX {
+            held_back.push(row);
+        } else {
+            rows.push(row);
+        }
+    });
+
+    for row in held_back {
+        rows.push(row);
+    }
+}
+
+/// Whether an actor type belongs to the library, by its declared name or the path of its Rust type.
+fn is_internal(type_name: &str) -> bool {
+    type_name.strip_prefix("starlings").is_some_and(|rest| rest.starts_with(['.', '_', ':']))
 }
 
 fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {

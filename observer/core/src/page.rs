@@ -11,6 +11,7 @@
 //! | `pictures.js` | the ring and the matrix of nodes, time lanes, sparklines |
 //! | `views.js` | the tabs about nodes and actors |
 //! | `service_views.js` | the tabs about keyed actors, tables and jobs |
+//! | `replica_views.js` | the tabs about process groups and caches |
 //! | `main.js` | the address, the token, polling, and the saved file |
 
 const FRAME: &str = include_str!("page/frame.html");
@@ -25,6 +26,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/pictures.js"),
     include_str!("page/views.js"),
     include_str!("page/service_views.js"),
+    include_str!("page/replica_views.js"),
     include_str!("page/main.js"),
 );
 

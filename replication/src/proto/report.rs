@@ -234,6 +234,12 @@ impl Rows {
         self.filter.take()
     }
 
+    /// Adds rows to the [total](Report::total) that were not pushed. It is for a report that looks up only one page.
+    #[doc(hidden)]
+    pub const fn count_omitted(&mut self, rows: usize) {
+        self.report.total += rows as u64;
+    }
+
     /// The most rows that the query asks for.
     #[must_use]
     pub const fn limit(&self) -> usize {

@@ -12,8 +12,9 @@ use starlings::commands::{
 use starlings::inspection::{Cell, Escaped, Query, ReportError};
 use starlings::{AnyPid, CallError, DEFAULT_SCOPE, Node, NodeExt as _, NodeId, Pid};
 
-use super::control::{two_columns, usage};
-use super::find;
+use super::control::{listing, two_columns, usage};
+use super::table::ATTACHED_FORMS;
+use super::{Command, find};
 use crate::backups;
 use crate::failure::Failure;
 use crate::session::{Answer, Outcome, Session};
@@ -90,8 +91,19 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
     if let Some((_, report)) = REPORTS.iter().find(|(name, _)| *name == command.name) {
         return super::reports::named(session, report, words).await;
     }
+    if let Some(attached) = attached_form(command.name) {
+        // Programs may have had commands of these names before an attached shell did.
+        if offers(session, there, line).await? {
+            return run_custom(session, there, line).await;
+        }
+        return attached.call(session, words).await;
+    }
     match command.name {
         "help" if words.rest().is_empty() => Ok(help(session, there).await),
+        "help" if attached_form(words.rest()).is_some() => {
+            let text = listing(attached_form(words.rest()));
+            Ok(Answer { value: text.clone().into(), text: Some(text) })
+        }
         "whereis" | "global whereis" => whereis(session, there, words).await,
         "reform" => {
             words.end()?;
@@ -197,7 +209,15 @@ fn outcome(answer: Result<String, Refusal>) -> Outcome {
 
 /// Whether a built-in command works while attached.
 pub(crate) fn is_available(name: &str) -> bool {
-    BUILT_IN.contains(&name) || name == "global whereis" || REPORTS.iter().any(|it| it.0 == name)
+    BUILT_IN.contains(&name)
+        || name == "global whereis"
+        || attached_form(name).is_some()
+        || REPORTS.iter().any(|it| it.0 == name)
+}
+
+/// Returns the form that a command has while attached, if that differs from its usual one.
+pub(crate) fn attached_form(name: &str) -> Option<&'static Command> {
+    ATTACHED_FORMS.iter().find(|command| command.name == name)
 }
 
 /// Returns the names of a program's custom commands, or none if its node does not answer.
@@ -209,6 +229,7 @@ pub(crate) async fn custom_commands(node: &Node, there: &NodeId) -> Vec<String> 
 /// The help for the built-in commands that work while attached.
 pub(crate) fn built_in_help() -> String {
     let mut text = super::control::help_of(BUILT_IN);
+    text += &format!("\n{}", listing(ATTACHED_FORMS));
     text += "\nShortcuts for reports:\n";
     for (name, report) in REPORTS {
         text += &two_columns(name, &format!("the same as `report {report}`"));

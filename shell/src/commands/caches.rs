@@ -188,7 +188,7 @@ pub(super) fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
 }
 
 /// Decodes an entry as a number, a string, a named value, or the JSON that the shell wrote.
-fn entry_to_json(entry: &CacheEntry) -> Value {
+pub(super) fn entry_to_json(entry: &CacheEntry) -> Value {
     if !entry.has_type() {
         return to_json(entry.bytes());
     }

@@ -50,7 +50,7 @@ pub(super) fn help_of(names: &[&str]) -> String {
 }
 
 /// One line for each command, with a heading before each topic.
-fn listing<'a>(commands: impl IntoIterator<Item = &'a Command>) -> String {
+pub(super) fn listing<'a>(commands: impl IntoIterator<Item = &'a Command>) -> String {
     let commands: Vec<&Command> = commands.into_iter().collect();
     let section = |topic: &[&Command]| {
         let lines = topic.iter().map(|c| two_columns(&usage(c.name, c.args), c.about));

@@ -24,9 +24,7 @@ pub(super) async fn events(session: &mut Session, words: Words<'_>) -> Outcome {
 /// Requests a report, reading the node and the options from `words`.
 pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_>) -> Outcome {
     let mut query = Query::new(name);
-    let has_node = words.clone().take()?.is_some_and(|word| word.contains('@'));
-    let mut none = Words::new("");
-    let target = session.target_node(if has_node { &mut words } else { &mut none }).await?;
+    let target = optional_node(session, &mut words).await?;
     loop {
         query = if words.take_if("sort") {
             query.sort_by(words.need("COLUMN")?)
@@ -42,6 +40,17 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
     let report = session.node.report(&target, query).await;
     let report = report.map_err(|error| explain(error, &target, name))?;
     Ok(answer(&report, &mut session.pids))
+}
+
+/// Like [`Session::target_node`], but takes the next word only if it is the name of a node, so that options may follow.
+pub(super) async fn optional_node(
+    session: &Session,
+    words: &mut Words<'_>,
+) -> Result<NodeId, Failure> {
+    if words.clone().take()?.is_some_and(|word| word.contains('@')) {
+        return session.target_node(words).await;
+    }
+    session.target_node(&mut Words::new("")).await
 }
 
 /// Adds the likely cause to the error for a missing report that belongs to an optional part of a node.

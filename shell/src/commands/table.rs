@@ -2,8 +2,8 @@
 
 use super::Run;
 use super::{
-    Command, actors, caches, control, diagnostics, durable, groups, inspect, jobs, methods, names,
-    nodes, placed, reports, residents, spawning, tables,
+    Command, actors, attached_lookups, caches, control, diagnostics, durable, groups, inspect,
+    jobs, methods, names, nodes, placed, reports, residents, spawning, tables,
 };
 
 macro_rules! commands {
@@ -143,4 +143,13 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later control::sleep: "sleep" "MS" "waits for MS milliseconds";
     later control::wait: "await" "MS COMMAND == JSON" "repeats COMMAND until its result equals JSON; fails after MS milliseconds";
     now control::quit: "quit" "" "exits, and gracefully shuts down only the shell's own node";
+};
+
+/// The commands that have another form in an attached shell, which has no replica of its own to read.
+#[rustfmt::skip]
+pub(super) const ATTACHED_FORMS: &[Command] = commands! {
+    ["Groups and caches"]
+    later attached_lookups::members: "group members" "GROUP [NODE] [scope SCOPE] [skip N] [limit N]" "lists the first 100 members of a group, or N, with their nodes; `group list` lists the groups";
+    later attached_lookups::keys: "cache keys" "CACHE [NODE] [prefix TEXT] [after KEY] [limit N]" "lists the first 100 keys of a node's replica, or up to 1000; `report caches` lists the caches";
+    later attached_lookups::get: "cache get" "CACHE KEY [NODE]" "reads a key from a node's replica; a struct that was stored without `named_values` is shown as bytes";
 };

@@ -50,6 +50,8 @@ impl Cluster {
                 peers.chain(hidden).map(|it| it.to_string()).collect()
             }
             Subject::Names => self.column(target, "names", "name", typed).await,
+            Subject::Groups => self.column(target, "groups", "group", typed).await,
+            Subject::Caches => self.column(target, "caches", "cache", typed).await,
             Subject::Pids => {
                 // The target filters by its own spelling of a pid, `<0.N>`, so only the serial is sent.
                 let serial = typed.rfind('.').and_then(|dot| typed.get(dot..));

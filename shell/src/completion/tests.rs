@@ -10,6 +10,8 @@ fn list(subject: Subject, _: &str) -> Vec<String> {
         Subject::Names => &["prices", "p\u{1b}[2J", "p q"],
         Subject::Pids => &["<0.7>"],
         Subject::Reports => &["actors"],
+        Subject::Groups => &["room/hall"],
+        Subject::Caches => &["sessions"],
     };
     words.iter().map(ToString::to_string).collect()
 }
@@ -48,12 +50,15 @@ fn commands_and_their_arguments_are_completed() {
 #[test]
 fn an_attached_shell_offers_only_what_it_can_run() {
     for (typed, expected) in [
-        ("ca", "call|cart drop|cast"),
+        ("ca", "cache get|cache keys|call|cart drop|cast"),
         ("cart d", "cart drop"),
         ("spa", ""),
         ("pla", "placed"),
         ("global ", "global names|global whereis"),
         ("kill p", "kill prices"),
+        ("group members r", "group members room/hall"),
+        ("cache keys ", "cache keys sessions"),
+        ("cache get sessions ann b", "cache get sessions ann bank@h2"),
         ("info <", "info <0.7>"),
     ] {
         assert_eq!(completed(typed, true), expected, "{typed}");

@@ -169,6 +169,11 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
                 node.spawn::<Cart>(()).await?;
             }
         }
+        ["group", name, count] => {
+            for _ in 0..count.parse::<u32>()? {
+                node.groups().join(name, &node.spawn::<Cart>(()).await?)?;
+            }
+        }
         ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
         ["dead_job", error] => {
             let queue = Supervisor::one_for_one().child(Queue::new("mail").into_child());

@@ -45,7 +45,7 @@ fn the_commands_of_a_program_are_listed_guarded_and_survive_a_panic() {
     assert_eq!(shop.refused("make fun"), "Failed: no such fault");
     assert!(shop.refused("make panic").starts_with("Panicked"));
     assert!(shop.refused("dance").starts_with("BadCommand"));
-    assert!(shop.refused("cache keys photos").contains("a separate node"));
+    assert!(shop.refused("cache del photos 1").contains("a separate node"));
     for line in ["make drops", "cast prices work 1"] {
         assert_eq!(
             shop.ask_as(&["--name", "guest@localhost"], line)["error"]["kind"],

@@ -26,6 +26,7 @@ mod programs;
 mod prometheus;
 mod questions;
 mod readiness;
+mod replicas;
 mod shop;
 mod timings;
 

@@ -17,20 +17,26 @@ use crate::shop::{Shop, shell};
 use crate::until;
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
-const TABS: [(&str, &str); 13] = [
+const TABS: [(&str, &str); 10] = [
     ("Actors", "#actors"),
     ("Supervision", "#tree"),
     ("Names", "#names"),
     ("Memory", "#memory"),
-    ("Keyed", "#keys"),
-    ("Durable", "#messages"),
-    ("Tables", "#members"),
+    ("Groups", "#groups"),
     ("Problems", "#losses"),
     ("Sessions", "#sessions"),
     ("Events", "#events"),
-    ("Jobs", "#queues"),
     ("Reports", "#report"),
     ("Cluster", "#nodes"),
+];
+
+/// The views of the parts that a shop does not use. Their tabs are hidden, but their addresses work.
+const UNUSED_VIEWS: [(&str, &str); 5] = [
+    ("keyed", "#keys"),
+    ("durable", "#messages"),
+    ("caches", "#caches"),
+    ("tables", "#members"),
+    ("jobs", "#queues"),
 ];
 
 // promise: observer.text: Names and exit reasons are shown as text, never interpreted as HTML, both on the page and in
@@ -43,6 +49,10 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
     let Some(page) = Browser::open(&shop.url) else { return };
     let look_at_all = || {
         page.shows("#findings", &[MARKUP]);
+        for (view, part) in UNUSED_VIEWS {
+            page.run(&format!("location.hash = 'view={view}'"));
+            page.shows(part, &[]);
+        }
         for (tab, part) in TABS {
             page.click(tab);
             page.shows(

@@ -101,7 +101,7 @@ fn who_holds_this_name() {
         page.shows("#names tbody tr", &["head", pid.as_str().unwrap(), "all nodes"]);
         page.click(pid.as_str().unwrap());
         page.shows("#actors tbody", &["shop.clerk"]);
-        page.click("Names");
+        page.click("Groups");
         page.shows("#groups", &["clerks\tdefault\t3\t3"]);
         page.picture("names");
     });

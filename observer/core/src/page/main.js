@@ -1,8 +1,9 @@
 // The place in the address, the token, polling, and the saved file.
 
-const VIEWS = new Map(Object.entries({ cluster, actors, keyed, durable, supervision, names, tables, jobs, memory, losses, sessions, events, more }));
+const VIEWS = new Map(Object.entries({ cluster, actors, keyed, durable, supervision, names, groups, caches, tables, jobs, memory, losses, sessions, events, more }));
 
 const POLL_MS = 2000;
+const SERVICES = { name: 'services', limit: 500 };
 /** Nodes that are offered side by side; more are a list. */
 const CHIPS_MAX = 10;
 
@@ -10,6 +11,23 @@ const CHIPS_MAX = 10;
 const blank = `<!doctype html>${document.documentElement.outerHTML}`;
 const [main, notice, tabs, source, search] = ['main', 'notice', 'tabs', 'source', 'text'].map(id => document.getElementById(id));
 let token = '', generation = 0, timer, isPressed = false;
+
+/** The views whose tabs are hidden. A tab that has appeared stays, so that it does not flicker with a group or a silent node. */
+const unused = new Set([...VIEWS.values()].filter(view => view.isUsed));
+
+/** Removes the views whose part a node uses from `unused`, and shows their tabs. */
+async function discoverViews() {
+  if (!unused.size) return;
+  const [{ known }, { rows: services }] = await Promise.all([ask({ name: '?' }, token), ask(SERVICES, token)]);
+  const used = [...unused].filter(view => view.isUsed({ known, services }));
+  used.forEach(view => unused.delete(view));
+  if (used.length) drawTabs(readPlace());
+}
+
+function drawTabs(place) {
+  const shown = [...VIEWS].filter(([name, view]) => name === place.view || !unused.has(view));
+  tabs.replaceChildren(...shown.map(([name, { title }]) => el('a', { href: href({ view: name, node: place.node }), 'aria-current': name === place.view && 'page' }, title)));
+}
 
 /** The place in the address. A token is taken out of it, so that a link can be passed on. */
 function readPlace() {
@@ -35,12 +53,13 @@ async function refresh(isNew) {
   clearTimeout(timer);
   const mine = ++generation, place = readPlace(), view = VIEWS.get(place.view);
   if (isNew) {
-    tabs.replaceChildren(...[...VIEWS].map(([name, { title }]) => el('a', { href: href({ view: name, node: place.node }), 'aria-current': name === place.view && 'page' }, title)));
+    drawTabs(place);
     search.value = place.q ?? '';
   }
   if (document.hidden) return;
   try {
-    const reports = await Promise.all(Object.entries(view.queries(place)).map(async ([name, query]) => [name, await ask(query, token)]));
+    const asked = Object.entries(view.queries(place)).map(async ([name, query]) => [name, await ask(query, token)]);
+    const [reports] = await Promise.all([Promise.all(asked), discoverViews()]);
     if (mine !== generation) return;
     const { observer, nodes } = reports[0][1];
     // Not under the hand of somebody who clicks, chooses or copies.
@@ -75,7 +94,7 @@ function tell(trouble) {
 /** The same page with the reports of all views in it, and without the token. */
 async function asFile() {
   const orders = MAILBOX.map(column => actors.queries({ sort: column.key }).actors);
-  const queries = [...[...VIEWS.values()].flatMap(view => Object.values(view.queries({}))), ...orders];
+  const queries = [SERVICES, ...[...VIEWS.values()].flatMap(view => Object.values(view.queries({}))), ...orders];
   const others = [...(await ask({ name: '?' }, token)).known].filter(name => !queries.some(query => query.name === name)).map(name => ({ name }));
   const reports = [];
   // In turn: a node makes few reports at once.
@@ -97,8 +116,8 @@ async function save(event) {
 
 document.getElementById('search').addEventListener('submit', event => {
   event.preventDefault();
-  const place = readPlace(), filters = ['actors', 'keyed', 'durable', 'names', 'jobs', 'losses', 'sessions', 'events', 'more'].includes(place.view);
-  location.hash = href({ ...filters ? place : { view: 'names' }, q: search.value.trim() });
+  const place = readPlace(), filters = ['actors', 'keyed', 'durable', 'names', 'groups', 'caches', 'jobs', 'losses', 'sessions', 'events', 'more'].includes(place.view);
+  location.hash = href({ ...filters ? place : { view: 'names' }, group: '', scope: '', skip: '', q: search.value.trim() });
 });
 main.addEventListener('click', event => {
   const { dismiss, restore } = event.target.dataset ?? {};

@@ -37,7 +37,7 @@ async function ask(query, token) {
   const report = { observer, nodes, unreached, heads: [], rows: [], total: 0, columns: [], times: new Set(), known: new Set() };
   for (const [head, answer] of answers) {
     const { columns = [], rows = [], total = 0, known = [], error } = answer ?? {};
-    report.heads.push({ ...head, error, isKnown: !!answer?.columns, isCut: total > rows.length });
+    report.heads.push({ ...head, error, total, isKnown: !!answer?.columns, isCut: total > rows.length });
     report.total += total;
     report.columns = [...new Set([...report.columns, ...columns])];
     known.forEach(name => report.known.add(name));

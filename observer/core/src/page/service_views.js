@@ -10,6 +10,8 @@ const residentFilter = text => text?.split('/').filter(part => part).at(-1);
 
 const keyed = {
   title: 'Keyed',
+  // Each host of keyed actors opens a cache of its kept keys or its residents.
+  isUsed: ({ services }) => services.some(row => /^starlings\.cache\/starlings\.(kept|residents)\//.test(row.service)),
   queries: ({ node, q, sort = 'rate' }) => ({
     kinds: { name: 'keyed', node, limit: 256 },
     keys: { name: 'keys', node, filter: q, sort, limit: 50 },
@@ -33,6 +35,7 @@ const keyed = {
 
 const durable = {
   title: 'Durable',
+  isUsed: ({ known }) => known.has('durable_messages'),
   queries: ({ node, q, sort = 'age' }) => ({ messages: { name: 'durable_messages', node, filter: q, sort, limit: 100 } }),
   draw({ messages }, place) {
     // Every node with the store reports the same rows.
@@ -55,6 +58,7 @@ const durable = {
 
 const tables = {
   title: 'Tables',
+  isUsed: ({ known }) => known.has('raft') || known.has('store'),
   queries: ({ node }) => ({ raft: { name: 'raft' }, voters: { name: 'voters' }, tables: { name: 'tables', node, sort: 'bytes' }, store: { name: 'store', node }, timings: { name: 'timings', node, filter: 'save' } }),
   draw({ raft, voters, tables, store, timings }, place) {
     // Only the leader knows how far each member is behind.
@@ -81,6 +85,7 @@ const JOBS_PAGE = 50;
 
 const jobs = {
   title: 'Jobs',
+  isUsed: ({ known }) => known.has('dispatchers'),
   queries: ({ node, q }) => ({ list: { name: 'jobs', node, filter: q, limit: JOBS_PAGE }, queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
   draw({ list: page, queues, dispatchers, workers, dead }, place) {
     // Every node that runs a queue reports the same rows, and the other nodes have none of these reports.

@@ -1,5 +1,6 @@
 // The tabs about nodes and actors. A view has `queries`, by the names under which `draw` gets their reports; both get the place
-// in the address: `node`, `q` for a search, `sort`, and `report`.
+// in the address: `node`, `q` for a search, `sort`, and `report`. The tab of a view with `isUsed` is hidden until a node uses
+// its part, which the view tells from the names of the `known` reports and the rows of the report `services`.
 
 /** Rows of a table; the rest is counted. */
 const SHOWN_MAX = 200;
@@ -20,6 +21,16 @@ const DOING = [
   { key: 'waits_for', title: 'Awaits', long: true, hint: 'The call, cast or spawn that the handler is waiting for',
     show: ({ waits_for, waits_for_key, called }) => called ? [`${called} of `, link({ view: 'actors', q: waits_for ?? waits_for_key }, waits_for_key ?? el('code', null, waits_for))] : el('span', { class: 'soft' }, '–') },
 ];
+
+const SEEN = { key: 'seen', title: 'Known on', long: true };
+
+/** Whether an actor type, a scope, a group or a cache belongs to the library, and not to the program. */
+const isInternal = name => /^starlings[._:]/.test(name);
+
+/** Each node tells what it knows: equal rows are one, and rows that differ show that the nodes disagree. */
+const mergedOverNodes = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(all => ({ ...all[0], seen: all.length === report.heads.length && all.length > 1 ? 'all nodes' : some(all.map(row => row.from)) }));
+
+const noteIfCut = report => report.total > report.rows.length && note('More rows exist: search for part of the name.');
 
 /** Makes a column's heading sort by it. */
 const sortedBy = (place, fallback) => column => ({ ...column, sort: { ...place, sort: column.key }, isSorted: column.key === (place.sort ?? fallback) });
@@ -121,13 +132,14 @@ const actors = {
     const TYPE = { key: 'type', title: 'Type', long: true, show: row => link({ view: 'actors', node: place.node, q: row.type }, row.type) };
     const merged = [...groupBy(types.rows, row => row.type)].map(([type, all]) => ({ type, oldest: most(all, 'oldest') || null, busy: most(all, 'busy') || null,
       ...Object.fromEntries(['actors', 'mailbox', 'rate', 'dropped'].map(column => [column, sum(all, column)])) }));
-    const isOwn = row => +!/^starlings[._:]/.test(row.type), first = column => (one, other) => descending(column)(one, other) || isOwn(other) - isOwn(one);
-    const kinds = merged.filter(isOwn).sort(descending('actors'));
+    const programFirst = (one, other) => isInternal(one.type) - isInternal(other.type);
+    const order = (one, other) => place.sort ? descending(place.sort)(one, other) || programFirst(one, other) : programFirst(one, other) || descending('oldest')(one, other);
+    const kinds = merged.filter(row => !isInternal(row.type)).sort(descending('actors'));
     const ofTypes = card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds));
     const ofMethods = methods.length > 0 && card('methods', 'Methods', 'since the nodes started, with the most time first; frequent methods are sampled', table([TYPE, { key: 'method', title: 'Method' }, ...METHOD_FIGURES], methods.slice(0, 15)));
     const NAME = { key: 'names', title: 'Key or name', long: true, show: row => [row.key, row.names].filter(Boolean).join(' ') };
-    const ofActors = card('actors', 'Actors', 'click a column heading to sort', listing([PID, TYPE, NAME, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
-      actors, actors.rows.sort(first(place.sort ?? 'oldest')), 'No actor matches.'));
+    const ofActors = card('actors', 'Actors', `${place.sort ? '' : "the program's first; "}click a column heading to sort`, listing([PID, TYPE, NAME, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
+      actors, actors.rows.sort(order), 'No actor matches.'));
     return place.q || place.sort ? [ofActors, ofMethods] : [ofTypes, ofMethods, ofActors];
   },
 };
@@ -156,20 +168,15 @@ const supervision = {
 
 const names = {
   title: 'Names',
-  queries: place => ({ names: { name: 'names', node: place.node, filter: place.q, sort: 'scope' }, groups: { name: 'groups', node: place.node, filter: place.q, sort: 'members' },
-    locks: { name: 'locks', node: place.node, filter: place.q }, ...place.q && { actors: { name: 'actors', ...narrowed(place), sort: 'oldest', limit: 50 } } }),
+  queries: place => ({ names: { name: 'names', node: place.node, filter: place.q, sort: 'scope' }, locks: { name: 'locks', node: place.node, filter: place.q },
+    ...place.q && { groups: { name: 'groups', node: place.node, filter: place.q, sort: 'members' }, actors: { name: 'actors', ...narrowed(place), sort: 'oldest', limit: 50 } } }),
   draw({ names, groups, locks, actors }, place) {
-    // Each node tells what it knows: equal rows are one, and rows that differ show that the nodes disagree.
-    const merged = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(all => ({ ...all[0], seen: all.length === report.heads.length && all.length > 1 ? 'all nodes' : some(all.map(row => row.from)) }));
-    const distinct = (report, rows) => [{ ...report, total: report.rows.length }, rows], SEEN = { key: 'seen', title: 'Known on', long: true };
-    const isCut = report => report.total > report.rows.length && note('More rows exist: search for part of the name.');
-    const held = merged(names, row => `${row.scope} ${row.name} ${row.pid}`).filter(row => place.q || !row.name.startsWith('starlings.'));
+    const held = mergedOverNodes(names, row => `${row.scope} ${row.name} ${row.pid}`).filter(row => place.q || !row.name.startsWith('starlings.'));
     held.sort((one, other) => !one.scope - !other.scope || byName(one.name, other.name));
-    const keys = merged(locks, row => `${row.key} ${row.node}`);
-    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], ...distinct(names, held), 'No name matches.'), isCut(names)),
-      card('groups', 'Groups', null, listing([{ key: 'group', title: 'Group', long: true }, { key: 'scope', title: 'Scope' }, { key: 'members', title: 'Members', as: 'count' }, { key: 'nodes', title: 'On nodes', as: 'count' }, SEEN],
-        ...distinct(groups, merged(groups, row => `${row.scope} ${row.group} ${row.members}`))), isCut(groups)),
-      keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), isCut(locks)),
+    const keys = mergedOverNodes(locks, row => `${row.key} ${row.node}`);
+    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], { ...names, total: names.rows.length }, held, 'No name matches.'), noteIfCut(names)),
+      groups && groupsCard(groups, place),
+      keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), noteIfCut(locks)),
       actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, KEY, ...DOING, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
   },
 };

@@ -1,0 +1,75 @@
+//! The questions about a replica, and their answers. An answer has the number of its question. Fields may be added only
+//! at the end of a [`KeyQuery`] or a [`KeyPage`].
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use starlings_runtime::Form;
+
+/// Asks for keys with a [`KeyQuery`]. The answer is a [`KeyPage`].
+pub(super) const KEYS: u32 = 1;
+
+/// Asks for the value of a key, which is a string. The answer is an optional [`StoredValue`].
+pub(super) const ENTRY: u32 = 2;
+
+/// Selects one page of keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyQuery {
+    /// The text that the keys start with.
+    pub prefix: String,
+    /// The last key of the previous page.
+    pub after: Option<String>,
+    /// The most keys that are listed.
+    pub limit: u64,
+}
+
+/// The first keys that a [`KeyQuery`] selects.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyPage {
+    /// The keys, in order.
+    pub keys: Vec<ListedKey>,
+    /// The number of keys on this page and the following ones.
+    pub total: u64,
+    /// The number of keys with the prefix that are on no page, because they are not UTF-8.
+    pub binary_count: u64,
+}
+
+/// One key of a [`KeyPage`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ListedKey {
+    /// The key. It is the first field, so that it decides the order.
+    pub key: String,
+    /// The size of its value.
+    pub value_bytes: u64,
+    /// The remaining time to live, if the entry expires.
+    pub expires_in: Option<Duration>,
+}
+
+/// A value as the replica stores it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct StoredValue {
+    pub(super) form: Form,
+    #[serde(with = "serde_bytes")]
+    pub(super) bytes: Vec<u8>,
+}
+
+#[cfg(test)]
+mod tests {
+    use starlings_replication::proto::batch::encode;
+
+    use super::*;
+
+    #[test]
+    fn questions_and_answers_have_their_bytes() {
+        let query = KeyQuery { prefix: "a".into(), after: Some("b".into()), limit: 3 };
+        assert_eq!(encode(&(KEYS, query)), [1, 1, b'a', 1, 1, b'b', 3]);
+
+        let expires_in = Some(Duration::new(5, 6));
+        let keys = vec![ListedKey { key: "c".into(), value_bytes: 4, expires_in }];
+        let page = KeyPage { keys, total: 7, binary_count: 8 };
+        assert_eq!(encode(&page), [1, 1, b'c', 4, 1, 5, 6, 7, 8]);
+
+        let value = Some(StoredValue { form: 9, bytes: vec![10] });
+        assert_eq!(encode(&(ENTRY, value)), [2, 1, 9, 1, 10]);
+    }
+}

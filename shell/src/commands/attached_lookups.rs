@@ -1,0 +1,152 @@
+//! Group members and cache entries in an attached shell. A hidden node has no replica of either, so it asks a node that
+//! has one, for one page at a time.
+
+use serde_json::Value;
+use starlings::caches::inspection::{self, InspectError, KeyPage, KeyQuery};
+use starlings::inspection::{Escaped, Query, Report, ReportError};
+use starlings::{CallError, DEFAULT_SCOPE, NodeExt as _, NodeId};
+
+use super::caches::entry_to_json;
+use super::reports::{answer, explain, optional_node};
+use crate::failure::Failure;
+use crate::output::escape_controls;
+use crate::pids::Pids;
+use crate::session::{Answer, Outcome, Session};
+use crate::words::Words;
+
+/// How many members or keys are shown unless the command sets a limit.
+const LIMIT_DEFAULT: usize = 100;
+
+pub(super) async fn members(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let group = words.need("GROUP")?;
+    let target = optional_node(session, &mut words).await?;
+    let mut scope = DEFAULT_SCOPE.into();
+    let mut skip: usize = 0;
+    let mut limit = LIMIT_DEFAULT;
+    loop {
+        if words.take_if("scope") {
+            scope = words.need("SCOPE")?;
+        } else if words.take_if("skip") {
+            skip = words.parse("N")?;
+        } else if words.take_if("limit") {
+            limit = words.parse("N")?;
+        } else {
+            break;
+        }
+    }
+    words.end()?;
+
+    let query = Query::new("group_members").filter(format!("{skip}\t{scope}\t{group}"));
+    let report = session.node.report(&target, query.limit(limit)).await;
+    let report = report.map_err(|error| explain_for_group(error, &target))?;
+
+    let mut answer = answer(&report, &mut session.pids);
+    let next = skip.saturating_add(report.rows.len());
+    if (next as u64) < report.total {
+        add_line(&mut answer, &format!("for the next page, use `skip {next}`"));
+    }
+    Ok(answer)
+}
+
+pub(super) async fn keys(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let cache = words.need("CACHE")?;
+    let target = optional_node(session, &mut words).await?;
+    let mut query = KeyQuery { prefix: String::new(), after: None, limit: LIMIT_DEFAULT as u64 };
+    loop {
+        if words.take_if("prefix") {
+            query.prefix = words.need("TEXT")?.into_owned();
+        } else if words.take_if("after") {
+            query.after = Some(words.need("KEY")?.into_owned());
+        } else if words.take_if("limit") {
+            query.limit = words.parse("N")?;
+        } else {
+            break;
+        }
+    }
+    words.end()?;
+
+    let page = inspection::keys(&session.node, &target, &cache, &query).await;
+    let page = page.map_err(|error| explain_for_cache(error, &target, &cache))?;
+    Ok(answer_with_keys(&page, &mut session.pids))
+}
+
+pub(super) async fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let cache = words.need("CACHE")?;
+    let key = words.need("KEY")?;
+    let target = optional_node(session, &mut words).await?;
+    words.end()?;
+
+    let entry = inspection::entry(&session.node, &target, &cache, &key).await;
+    let entry = entry.map_err(|error| explain_for_cache(error, &target, &cache))?;
+    Ok(entry.map_or(Value::Null, |entry| entry_to_json(&entry)).into())
+}
+
+fn answer_with_keys(page: &KeyPage, pids: &mut Pids) -> Answer {
+    let mut report = Report::default();
+    report.columns = ["key", "value_bytes", "expires_in"].map(str::to_owned).into();
+    report.total = page.total;
+    for listed in &page.keys {
+        let key = listed.key.as_str().into();
+        report.rows.push(vec![key, listed.value_bytes.into(), listed.expires_in.into()]);
+    }
+
+    let mut answer = answer(&report, pids);
+    if let Some(last) = page.keys.last()
+        && (page.keys.len() as u64) < page.total
+    {
+        // The key is written as JSON, so that it can be pasted.
+        let last = escape_controls(&Value::from(last.key.as_str()).to_string());
+        add_line(&mut answer, &format!("for the next page, use `after {last}`"));
+    }
+    if page.binary_count > 0 {
+        add_line(
+            &mut answer,
+            &format!("keys omitted because they are not UTF-8: {}", page.binary_count),
+        );
+    }
+    if let Some(fields) = answer.value.as_object_mut() {
+        fields.insert("not_utf8".to_owned(), page.binary_count.into());
+    }
+    answer
+}
+
+/// Appends a line to the answer for people.
+fn add_line(answer: &mut Answer, line: &str) {
+    answer.text.get_or_insert_default().push_str(&format!("{}\n", Escaped(line)));
+}
+
+fn explain_for_group(error: ReportError, target: &NodeId) -> Failure {
+    if let ReportError::NoReport { known } = &error
+        && known.iter().any(|report| report == "groups")
+    {
+        return not_upgraded(target, "the members of a group");
+    }
+    explain(error, target, "groups")
+}
+
+fn explain_for_cache(error: InspectError, target: &NodeId, cache: &str) -> Failure {
+    match error {
+        InspectError::NotUpgraded => not_upgraded(target, "the contents of a cache"),
+        InspectError::Call(CallError::NoProc) => Failure::new(
+            "NotOpen",
+            format!(
+                "the cache {cache:?} is not open on {target}: `report caches` lists the open ones, or name another node"
+            ),
+        ),
+        InspectError::Call(CallError::Overloaded) => Failure::new(
+            "Overloaded",
+            format!("{target} is busy, or is already listing the keys of {cache:?}: try again"),
+        ),
+        InspectError::Call(error) => error.into(),
+    }
+}
+
+fn not_upgraded(target: &NodeId, what: &str) -> Failure {
+    let why = format!(
+        "{target} runs a release before 0.1.6, which cannot show {what} to an attached shell: name an upgraded node, or use `starlings shell`"
+    );
+    Failure::new("NotUpgraded", why)
+}
+
+#[cfg(test)]
+mod tests;
