@@ -6,6 +6,9 @@ use crate::error::{CallError, SpawnError};
 use crate::escaped::Escaped;
 use crate::identity::NodeId;
 
+/// How the address of a process group begins in an error or a report.
+pub(crate) const ANY_MEMBER: &str = "any member of the process group ";
+
 /// Why a call through a [`Ref`](crate::Ref) returned no reply. Every variant except `Call` means that the actor has not handled
 /// the call.
 ///
@@ -17,10 +20,7 @@ pub enum RefError {
     #[error("bad address: {}", Escaped(.0))]
     BadAddress(String),
     /// No instance of the actor accepted the call before its timeout. The text is the address.
-    #[error(
-        "no actor accepted the call to {} in time: check that the actor is running, or that a connected node runs this keyed actor type or singleton",
-        Escaped(.0)
-    )]
+    #[error("no actor accepted the call to {} in time: {}", Escaped(.0), likely_cause(.0))]
     Unavailable(String),
     /// Two nodes have declared the keyed actor type differently, or the caller expects another actor type.
     #[error("the actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
@@ -60,5 +60,14 @@ impl RefError {
             Self::Start(_) => "Start",
             Self::Call(error) => error.kind(),
         }
+    }
+}
+
+/// Why nobody has accepted a call to this address.
+fn likely_cause(address: &str) -> &'static str {
+    if address.starts_with(ANY_MEMBER) {
+        "the group is empty, or all its members are stopping"
+    } else {
+        "no running actor has this name, or no connected node runs this keyed actor type or singleton"
     }
 }

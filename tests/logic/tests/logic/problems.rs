@@ -36,6 +36,19 @@ async fn failed_calls_are_counted_once_on_the_node_of_the_caller() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_error_says_whether_a_name_is_absent_or_a_group_is_empty() {
+    let node = Node::local().await.unwrap();
+    let absent = node.names().get::<Till>("nobody");
+    let empty = node.groups().get::<Till>("tills", starlings::groups::Pick::Random);
+
+    for (till, cause) in [(absent, "no running actor has this name"), (empty, "group is empty")] {
+        let error = till.total().await.unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+        assert_eq!(till.pid().await.unwrap_err(), error);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn casts_that_never_reach_their_actor_are_counted() {
     // A node accepts casts for a lost peer only if it knows the peer's address.
     let network = MemoryNetwork::default();
