@@ -34,7 +34,7 @@
 //! only if the node has a cookie. `mesh` and `port-mapper` can be switched off, and `discovery` runs only if a strategy is
 //! configured. `tables-file` runs only if the tables are stored in a file. Without `.tables(..)` on the builder, `tables`
 //! is added on first use. With a database (`store` on the builder), a child `store` before `tables-file` renews the node's
-//! lease there.
+//! lease there. The caches that the builder declares are opened directly after `caches` has started.
 
 use starlings_replication::Services;
 use starlings_runtime::service::Problem;
@@ -75,7 +75,7 @@ impl Drop for StartGuard {
 
 /// Installs each part that this build has, and starts their children.
 async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
-    #[cfg(not(any(feature = "net", feature = "tables")))]
+    #[cfg(not(any(feature = "net", feature = "cache", feature = "tables")))]
     let PartsConfig {} = config;
     // This comes first, because the transport starts the service thread, on which reports run.
     #[cfg(feature = "net")]
@@ -91,6 +91,8 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
     children.push(starlings_keyed::install(node));
     #[cfg(feature = "cache")]
     children.push(starlings_cache::install(node));
+    #[cfg(feature = "cache")]
+    children.extend(config.caches.into_values());
     children.extend(crate::reports::install(node));
     #[cfg(feature = "tables")]
     children.extend(config.store.map(|store| starlings_tables::install_store(node, store)));

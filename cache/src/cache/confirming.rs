@@ -30,14 +30,22 @@ pub enum Confirm {
     Majority,
     /// All nodes of the cache.
     All,
+    /// All nodes of the cache that are connected, so that a client's next request finds the write on whichever node it reaches.
+    ///
+    /// A lost node does not count, and a frozen one only until it is given up. So this succeeds on a node that is alone, and
+    /// does not make a write durable.
+    #[doc(alias = "read your writes")]
+    Connected,
 }
 
 impl Confirm {
-    const fn needed(self, nodes: usize) -> usize {
+    /// `lost` of the `nodes` are disconnected and lack the writes.
+    const fn needed(self, nodes: usize, lost: usize) -> usize {
         match self {
             Self::Nodes(count) => count,
             Self::Majority => nodes / 2 + 1,
             Self::All => nodes,
+            Self::Connected => nodes - lost,
         }
     }
 }
@@ -73,8 +81,11 @@ impl Cache {
             let confirmed = self.driver.effects().confirmed.notified();
             let mut confirmed = std::pin::pin!(confirmed);
             confirmed.as_mut().enable();
-            let (has, all) = self.driver.read(|state: &State| state.confirmed(written));
-            let needs = by.needed(all).max(if is_counted { 0 } else { has + 1 });
+            let (has, needs) = self.driver.read(|state: &State| {
+                let (has, all) = state.confirmed(written);
+                (has, by.needed(all, state.lost_without(written)))
+            });
+            let needs = needs.max(if is_counted { 0 } else { has + 1 });
             if has >= needs {
                 return Ok(());
             }

@@ -15,7 +15,9 @@ pub enum CacheError {
     #[error("a cache name must have 1 to {CACHE_NAME_BYTES_MAX} bytes")]
     BadName,
     /// The cache is not open on this node.
-    #[error("the cache {0:?} is not open on this node: call `open_cache` first")]
+    #[error(
+        "the cache {0:?} is not open on this node: call `open_cache` first, or `cache` on the node's builder"
+    )]
     NotOpen(String),
     /// The server of the cache did not start.
     #[error("the cache did not start: {0}")]

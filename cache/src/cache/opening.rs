@@ -97,7 +97,8 @@ pub trait OpenCaches {
     /// each connected node knows of the new replica or has been silent for 1 s. To wait for the entries of other
     /// replicas, use [`Cache::ready`].
     ///
-    /// The future has methods that set options, such as a size limit.
+    /// The future has methods that set options, such as a size limit. To open a cache before the node meets its peers, call
+    /// `cache` on the node's builder.
     ///
     /// Avoid names that start with `starlings.`, which the library uses for its own caches.
     ///

@@ -109,6 +109,7 @@ impl State {
         self.peers.on_down(now, node, self.store.context());
         self.peers.arrange_ring(&self.instance);
         self.cleanup.on_peer_lost(now, self.store.replicas());
+        self.peers.wake_waiting(outbox);
 
         self.peers.trim_all(self.store.replicas_mut());
         self.receiver().request_missing(now, outbox);
