@@ -5,13 +5,19 @@
 use tracing::subscriber::{NoSubscriber, with_default};
 
 use crate::settings::{Variable, database_of, is_folder};
-use crate::{Access, Fallible, Settings, creation, process::Process, setup};
+use crate::{Access, Fallible, Runner, Settings, creation, process::Process, setup};
 
 const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
 
 /// Logs all findings, and returns the settings of this process, unless a finding has failed the process.
-pub(crate) fn settings(service: &str, process: &Process) -> Option<Settings> {
-    let mut settings = Settings::with_findings(service, &Variable::all(std::env::vars_os()));
+pub(crate) fn settings(runner: &Runner, process: &Process) -> Option<Settings> {
+    let variables = Variable::all(std::env::vars_os());
+    let mut settings = if runner.has_store {
+        Settings::with_findings(&runner.name, &variables)
+    } else {
+        Settings::storeless_with_findings(&runner.name, &variables)
+    };
+
     // The start repeats these steps, and would log their warnings a second time.
     with_default(NoSubscriber::new(), || {
         check_network(&mut settings);

@@ -34,7 +34,7 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     process: &Process,
     program: impl FnOnce(Node, Stop) -> F,
 ) -> Fallible {
-    let Some(settings) = &check::settings(&runner.name, process) else { return Ok(()) };
+    let Some(settings) = &check::settings(&runner, process) else { return Ok(()) };
     process.handle_signals(settings.grace).await?;
     tracing::info!("starting with {settings}");
     // The copy of a wrong folder, which is empty, would seem to succeed.

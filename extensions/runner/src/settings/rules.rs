@@ -11,6 +11,10 @@ use starlings_core::nodes::NodeId;
 use starlings_runtime::ordered::OrdSet;
 
 use super::{Settings, TLS_FILES, database_of};
+use crate::storeless::REMEDY;
+
+/// The variables that only a service with a store may have.
+const OF_STORE: [&str; 6] = ["STORE", "TABLES", "VOTERS", "COPY_TO", "CREATE", "CREATE_UNTIL"];
 
 impl Settings {
     pub(crate) fn check_tls_files(&mut self) {
@@ -38,6 +42,16 @@ impl Settings {
         });
         if self.meets_in_database() && is_wildcard && !self.has("ADVERTISE") {
             self.refuse("ADVERTISE must be set for a node that listens on all interfaces and is found through its database, for example to h1:4040");
+        }
+    }
+
+    /// Refuses the variables of a store, and removes them, so that no other rule asks for what a store would need.
+    pub(super) fn refuse_store(&mut self) {
+        for name in OF_STORE {
+            let value = self.values.remove(name);
+            if value.is_some_and(|value| !value.is_empty()) {
+                self.refuse(format_args!("{name} must be unset, because {REMEDY}"));
+            }
         }
     }
 

@@ -16,3 +16,4 @@ mod servers;
 #[path = "../../../../tests/logic/tests/logic/runner/shop.rs"]
 mod shop;
 mod site;
+mod storeless;

@@ -4,3 +4,4 @@ mod manifests;
 mod settings;
 mod shop;
 mod simulated;
+mod storeless;
