@@ -1,0 +1,107 @@
+//! Three processes of the program, on ports of their own.
+
+use std::fs::{self, File};
+use std::process::{Command, Stdio};
+
+use starlings_fixtures::{COOKIE, free_address};
+use tempfile::TempDir;
+
+use crate::programs::Process;
+use crate::{http, local, until};
+
+pub const NODES: [u16; 3] = [0, 1, 2];
+const TOKEN: &str = "the-token-of-the-observer";
+
+pub struct Cluster {
+    pub port: u16,
+    processes: [Option<Process>; 3],
+    /// The working directory, which also has the log.
+    folder: TempDir,
+}
+
+impl Cluster {
+    /// Starts no process yet.
+    pub fn new() -> Self {
+        let (port, folder) = (free_address().port(), TempDir::new().unwrap());
+        Self { port, processes: Default::default(), folder }
+    }
+
+    pub fn command(&self) -> Command {
+        let log = File::options().create(true).append(true).open(self.folder.path().join("log"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_lobby"));
+        command.current_dir(&self.folder).env("STARLINGS_OBSERVER_TOKEN", TOKEN);
+        command.stdout(Stdio::null()).stderr(log.unwrap());
+        command
+    }
+
+    /// Starts the nodes that are not running, and waits until all are ready and connected.
+    pub fn start(&mut self) {
+        for node in NODES {
+            let mut command = self.command();
+            local::configure(command.arg("node"), node, self.port, COOKIE);
+            self.process(node).get_or_insert_with(|| Process(command.spawn().unwrap()));
+        }
+        self.wait_until_ready();
+    }
+
+    pub fn wait_until_ready(&self) {
+        for node in NODES {
+            until(|| http::get(&self.address(3 + node), "/health/ready").0, |code| *code == 200);
+            until(|| self.metric(node, "peers", ""), |peers| *peers == 2);
+        }
+    }
+
+    pub fn kill(&mut self, node: u16) {
+        *self.process(node) = None;
+    }
+
+    pub fn signal(&mut self, node: u16, signal: &str) {
+        self.process(node).as_ref().unwrap().signal(signal);
+    }
+
+    pub fn stop_gracefully(&mut self, node: u16) {
+        self.signal(node, "-TERM");
+        let mut process = self.process(node).take().unwrap();
+        assert!(until(|| process.0.try_wait().unwrap(), Option::is_some).unwrap().success());
+    }
+
+    pub fn address(&self, node: u16) -> String {
+        format!("127.0.0.1:{}", self.port + node)
+    }
+
+    pub fn observer_url(&self) -> String {
+        format!("http://{}/#token={TOKEN}", self.address(3))
+    }
+
+    /// The sum of the values of a node's metric whose labels contain `label`.
+    pub fn metric(&self, node: u16, name: &str, label: &str) -> u64 {
+        let scrape = || http::get(&self.address(3 + node), "/metrics");
+        let (_, text) = until(scrape, |(code, _)| *code == 200);
+
+        let name = format!("starlings_{name}");
+        let is_wanted =
+            |line: &&str| line.split([' ', '{']).next() == Some(&name) && line.contains(label);
+        let values = text.lines().filter(is_wanted).map(|line| line.rsplit(' ').next().unwrap());
+        values.map(|value| value.parse::<f64>().unwrap() as u64).sum()
+    }
+
+    pub fn has_made_files(&self) -> bool {
+        fs::read_dir(&self.folder).unwrap().any(|entry| entry.unwrap().file_name() != "log")
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    }
+
+    fn process(&mut self, node: u16) -> &mut Option<Process> {
+        &mut self.processes[usize::from(node)]
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            println!("the nodes have logged:\n{}", self.log());
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The lobby under load, while its nodes fail and are replaced.
+
+use std::time::Instant;
+
+use starlings_fixtures::secs;
+
+use crate::browser::Browser;
+use crate::cluster::{Cluster, NODES};
+use crate::crowd::Crowd;
+use crate::{http, until};
+
+#[test]
+fn matches_finish_and_users_stay_through_a_kill_a_pause_and_a_rolling_restart() {
+    let mut cluster = Cluster::new();
+    cluster.start();
+    let crowd = Crowd::start(&cluster);
+    crowd.wait_until_all_are_served();
+
+    kill(&mut cluster, &crowd);
+    pause(&mut cluster, &crowd);
+    restart_all(&mut cluster, &crowd);
+
+    crowd.lock().is_resting = true;
+    let mut finished = Vec::new();
+    let unfinished = || {
+        let mut ids = Vec::from_iter(crowd.lock().matches.clone());
+        ids.retain(|id| !finished.contains(id));
+        let has_result =
+            |id: &mut _| http::get(&cluster.address(0), &format!("/results/{id}")).0 == 200;
+        finished.extend(ids.extract_if(.., has_result));
+        ids
+    };
+    until(unfinished, Vec::is_empty);
+    assert!(crowd.lock().disconnections.is_empty());
+    assert!(!cluster.has_made_files());
+    assert!(!cluster.log().contains("no handler for this event"));
+
+    let Some(browser) = Browser::open(&cluster.observer_url()) else { return };
+    browser.shows("#summary", &["Connected and healthy"]);
+}
+
+fn kill(cluster: &mut Cluster, crowd: &Crowd) {
+    let node = node_with_most_matches(cluster);
+    cluster.kill(node);
+    crowd.wait_until_all_are_served();
+
+    cluster.start();
+    crowd.wait_until_all_are_served();
+    crowd.assert_only_disconnected_from(node);
+}
+
+fn pause(cluster: &mut Cluster, crowd: &Crowd) {
+    let node = node_with_most_matches(cluster);
+    cluster.signal(node, "-STOP");
+    crowd.lock().frozen_node = Some(node);
+    let paused_at = Instant::now();
+    until(|| paused_at.elapsed(), |time| *time >= secs(15));
+
+    cluster.signal(node, "-CONT");
+    crowd.lock().frozen_node = None;
+    cluster.wait_until_ready();
+    // The abandoned connections lose their names to the newer ones.
+    until(|| connections(cluster, node), |count| *count == 0);
+    crowd.wait_until_all_are_served();
+    crowd.assert_only_disconnected_from(node);
+}
+
+fn restart_all(cluster: &mut Cluster, crowd: &Crowd) {
+    crowd.lock().refusals.clear();
+    for node in NODES {
+        cluster.stop_gracefully(node);
+        crowd.wait_until_all_are_served();
+        cluster.start();
+        crowd.assert_only_disconnected_from(node);
+    }
+
+    let refusals = crowd.lock().refusals.clone();
+    assert!(refusals.is_empty(), "{refusals:?}");
+}
+
+/// Chooses among the nodes that have users, so that a fault hits both users and matches.
+fn node_with_most_matches(cluster: &Cluster) -> u16 {
+    let busiest = || {
+        let nodes = NODES.into_iter().filter(|node| connections(cluster, *node) > 0);
+        nodes.map(|node| (cluster.metric(node, "keyed_actors", "matches"), node)).max().unwrap()
+    };
+    let (_, node) = until(busiest, |(matches, _)| *matches > 0);
+    node
+}
+
+fn connections(cluster: &Cluster, node: u16) -> u64 {
+    cluster.metric(node, "actors", "lobby.connection")
+}

@@ -1,0 +1,27 @@
+//! The lobby as real processes, with real WebSockets and a real browser.
+//!
+//! These tests share their helpers with those of Starlings, so leave this folder out when you copy the package.
+
+#![cfg(unix)]
+
+#[expect(dead_code, reason = "the observer's tests use the rest")]
+#[path = "../../../../tests/tests/observer/browser.rs"]
+mod browser;
+#[path = "../../../../tests/tests/observer/http.rs"]
+mod http;
+#[path = "../../src/local.rs"]
+mod local;
+#[expect(dead_code, reason = "the observer's tests use the rest")]
+#[path = "../../../../tests/tests/observer/programs.rs"]
+mod programs;
+
+mod bot;
+mod client;
+mod cluster;
+mod crowd;
+mod faults;
+mod launcher;
+mod page;
+mod requests;
+
+use programs::{has, until};
