@@ -47,7 +47,7 @@ fn main() -> ExitCode {
 }
 
 #[derive(RactorClusterMessage)]
-enum SinkMessage {
+pub enum SinkMessage {
     Put(Vec<u8>),
     #[rpc]
     Get(RpcReplyPort<u64>),

@@ -51,7 +51,7 @@ async fn log_in(node: State<Node>, user: String) -> Answer<String> {
 }
 
 async fn user_of(node: State<Node>, token: Path<String>) -> Answer<String> {
-    let user = node.cache(SESSIONS).and_then(|sessions| sessions.get(&*token));
+    let user = node.cache(SESSIONS).and_then(|sessions| sessions.get(&token));
     user.map_err(unavailable)?.ok_or(StatusCode::UNAUTHORIZED)
 }
 
@@ -65,7 +65,7 @@ async fn connect(node: State<Node>, token: Path<String>, ws: WebSocketUpgrade) -
 }
 
 async fn result(node: State<Node>, id: Path<String>) -> Answer<Json<Scores>> {
-    let scores = node.cache(RESULTS).and_then(|results| results.get(&*id));
+    let scores = node.cache(RESULTS).and_then(|results| results.get(&id));
     scores.map_err(unavailable)?.map(Json).ok_or(StatusCode::NOT_FOUND)
 }
 

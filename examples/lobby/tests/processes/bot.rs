@@ -1,6 +1,6 @@
 //! A user who chats and plays, and who moves to another node when its own fails.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};

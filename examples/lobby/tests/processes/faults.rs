@@ -1,6 +1,6 @@
 //! The lobby under load, while its nodes fail and are replaced.
 
-use std::time::Instant;
+use tokio::time::Instant;
 
 use starlings_fixtures::secs;
 

@@ -13,7 +13,7 @@ use crate::proto::retry::WARNING_PAUSE;
 const LINES_MAX: u32 = 20;
 
 #[derive(Debug, Default)]
-struct LogLimit(Mutex<OrdMap<&'static str, Period>>);
+struct LogLimit(Mutex<OrdMap<String, Period>>);
 
 #[derive(Debug)]
 struct Period {
@@ -30,10 +30,11 @@ pub(crate) struct Line {
 
 impl Node {
     /// Returns `None` if the log has too many recent lines about `subject`, which is an actor type or a message.
-    pub(crate) fn admit_log_line(&self, subject: &'static str) -> Option<Line> {
+    pub(crate) fn admit_log_line(&self, subject: &str) -> Option<Line> {
         let (limit, now) = (self.extension(LogLimit::default), Instant::now());
         let mut periods = limit.0.lock();
-        let period = periods.entry(subject).or_insert(Period { began: now, lines: 0, omitted: 0 });
+        let first = Period { began: now, lines: 0, omitted: 0 };
+        let period = periods.entry(subject.to_owned()).or_insert(first);
         if period.began + WARNING_PAUSE <= now {
             period.began = now;
             period.lines = 0;

@@ -42,7 +42,10 @@ impl Supervisor {
             return;
         }
 
-        if let Some(line) = cx.node().admit_log_line("child exited") {
+        // Each type has its own limit, so that one which keeps failing does not hide the failure of another.
+        let record = key.and_then(|key| self.records.get(&key));
+        let subject = record.map_or("child exited", |record| &record.spec.type_name);
+        if let Some(line) = cx.node().admit_log_line(subject) {
             tracing::info!(%node, %supervisor, child, %pid, %reason, omitted = line.omitted, "child exited");
         }
         let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) else { return };

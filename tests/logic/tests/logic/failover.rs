@@ -171,10 +171,8 @@ fn a_standby_takes_no_lost_connection_for_an_exit() {
         until(DEADLINE, async || log.count("terminate") == 1).await.unwrap();
         let winner = successor(&nodes, None).await;
         let loser = &supervisors[usize::from(winner.node() == nodes[0].name())];
-        let attempts = async || loser.which_children().await.unwrap()[0].restarts;
-        let (before, began) = (attempts().await, tokio::time::Instant::now());
-        until(DEADLINE, async || attempts().await >= before + 2).await.unwrap();
-        assert!(began.elapsed().as_millis() >= 800, "the standby must pause between attempts");
+        tokio::time::sleep(DEADLINE).await;
+        assert_eq!(loser.which_children().await.unwrap()[0].pid, None);
         assert_eq!(log.count("init"), 2);
     });
 }

@@ -43,8 +43,8 @@ fn a_leader_that_lost_its_name_leads_when_the_winner_is_gone() {
         assert_eq!(down.reason.kind(), "NameConflict");
 
         let child = async || loser.1.which_children().await.unwrap().remove(0);
-        until(DEADLINE, async || child().await.restarts >= 2).await.unwrap();
-        assert_eq!(child().await.pid, None);
+        tokio::time::sleep(DEADLINE).await;
+        assert_eq!((child().await.pid, child().await.restarts), (None, 0));
         winner.0.kill(&winner.1);
         until(DEADLINE, async || child().await.pid.is_some()).await.unwrap();
         assert_eq!(child().await.pid, loser.0.names().whereis("leader"));

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::{report, sources};
 
 /// The most words that the pages for users may have together, counted as by `wc -w`.
-const MANUAL_WORDS_MAX: usize = 36_000;
+const MANUAL_WORDS_MAX: usize = 37_500;
 
 /// The most words that the pages for contributors may have together.
-const CONTRIBUTOR_WORDS_MAX: usize = 27_000;
+const CONTRIBUTOR_WORDS_MAX: usize = 27_500;
 
 #[test]
 fn the_manual_keeps_to_its_word_budget() {

@@ -228,10 +228,12 @@ fn a_lost_host_does_not_delay_the_receivers_on_other_hosts() {
             live_count += u64::from(clerk(&live, &key.to_string()).host().await? == senders_host);
         }
         assert!((CROWD / 5..CROWD * 4 / 5).contains(&live_count));
+        post(&live, "", 1, 1).await?;
+        sleep(secs(1)).await;
 
         world.power_off(&lost);
         post(&live, "", CROWD, 1).await?;
-        until_filed(&live, live_count, ms(2 * CROWD)).await
+        until_filed(&live, 1 + live_count, ms(2 * CROWD)).await
     });
 }
 

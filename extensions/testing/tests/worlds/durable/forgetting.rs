@@ -68,7 +68,7 @@ fn two_deletions_at_once_count_each_key_once_and_spare_the_memos_of_reminders() 
 fn a_large_count_does_not_go_on_to_delete_new_keys() {
     on_each(&[Store::Database], bank, async |_, node| {
         let deposit = |key: u32, count: u32| {
-            let account = account(&node, &key.to_string());
+            let account = account(&node, key.to_string());
             tokio::spawn(async move {
                 for id in 0..count {
                     account.deposit(1).idempotency_key(&id.to_string()).await.unwrap();

@@ -1,5 +1,6 @@
 //! The reports `tree` and `events` describe what has happened to children.
 
+use starlings::NodeBuilder;
 use starlings::inspection::Query;
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, secs, seeds};
@@ -35,6 +36,7 @@ impl Scheduler {
 
 async fn start(builder: NodeBuilder) -> Fallible<Node> {
     let node = builder.spawnable::<Match>().start().await?;
+    node.ready().await;
     let scheduler = spec::<Scheduler>(()).cluster_name("scheduler");
     Supervisor::one_for_one().child(scheduler).start(&node).await?;
     Ok(node)

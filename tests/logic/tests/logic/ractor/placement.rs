@@ -138,7 +138,7 @@ fn a_call_that_has_timed_out_is_not_repeated_after_a_crash() {
         cast!(till, TillMsg::Fail)?;
         assert!(call_t!(till, TillMsg::Panic, 100).is_err());
 
-        tokio::time::sleep(MINUTE).await;
+        sleep(MINUTE).await;
         assert_eq!(TALLY.with(|tally| tally.tills.lock().len()), 2);
         Ok(())
     });

@@ -76,6 +76,10 @@ fn a_restarted_voter_that_reaches_no_peer_does_not_work() {
         assert_held_back(&node, "has joined no peer").await;
         others.iter().for_each(|other| world.resume(other));
         heal(&world).await;
+        while node.nodes().is_empty() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert_ne!(node.check_working().err().map(|why| why.kind()), Some(NotWorkingKind::Alone));
         until_working(&node).await;
     });
 }
