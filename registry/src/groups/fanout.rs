@@ -49,7 +49,8 @@ impl Cast<'_> {
     fn deliver(&self, node: &Node) {
         let group = self.group.as_str();
         let groups = Groups::find(node, self.scope);
-        let members = groups.map(|groups| groups.local_members(group)).unwrap_or_default();
+        let members = groups.map(|groups| groups.snapshot(group).on(node.instance()));
+        let members = members.unwrap_or_default();
         if members.is_empty() {
             let why = format_args!("group {group}");
             let problem = Problem::loss("NoMember", self.scope, &why).described(
@@ -57,9 +58,7 @@ impl Cast<'_> {
             );
             node.report_problem(problem);
         }
-        for pid in members {
-            node.deliver_checked(&pid, self.method, self.check, self.payload);
-        }
+        node.deliver_to_all(members.iter(), self.method, self.check, self.payload);
     }
 }
 
