@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings_fixtures::Fallible;
+use starlings_fixtures::{Fallible, seeds};
 use starlings_testing::{DatabaseFault, World};
 use tokio::time::sleep;
 
@@ -71,7 +71,7 @@ async fn set_kept(node: &Node, keys: &str, is_kept: bool) -> Fallible {
 
 #[test]
 fn keeps_and_releases_survive_a_kill_of_all_nodes_and_an_outage_of_the_database() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let a = start(&world, "a", Stores::Database, &Started::default()).await?;
         set_kept(&a, "abcd", true).await?;
         let b = start(&world, "b", Stores::Database, &Started::default()).await?;
@@ -93,7 +93,7 @@ fn keeps_and_releases_survive_a_kill_of_all_nodes_and_an_outage_of_the_database(
 /// Release 0.1.3 recorded kept keys in the tables, even on a node with a database.
 #[test]
 fn keys_that_the_tables_have_recorded_stay_kept_until_they_are_released() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         set_kept(&redeploy(&world, Stores::Tables).await?.0, "abc", true).await?;
         let (node, keys) = redeploy(&world, Stores::Both).await?;
         assert_eq!(keys, "abc");
@@ -108,7 +108,7 @@ fn keys_that_the_tables_have_recorded_stay_kept_until_they_are_released() {
 
 #[test]
 fn a_copy_takes_kept_keys_along() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let (node, _) = redeploy(&world, Stores::Tables).await?;
         set_kept(&node, "abc", true).await?;
         set_kept(&node, "b", false).await?;
@@ -120,7 +120,7 @@ fn a_copy_takes_kept_keys_along() {
 
 #[test]
 fn a_copy_merges_the_kept_keys_with_those_that_the_database_has() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         set_kept(&redeploy(&world, Stores::Tables).await?.0, "abc", true).await?;
         let (node, _) = redeploy(&world, Stores::Database).await?;
         set_kept(&node, "ad", true).await?;
@@ -133,7 +133,7 @@ fn a_copy_merges_the_kept_keys_with_those_that_the_database_has() {
 
 #[test]
 fn a_release_through_a_host_that_records_nothing_reaches_the_database() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let (a, _) = redeploy(&world, Stores::Database).await?;
         set_kept(&a, "abcdefgh", true).await?;
         let b = start(&world, "b", Stores::None, &Started::default()).await?;

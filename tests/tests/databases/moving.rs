@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings_fixtures::Fallible;
+use starlings_fixtures::{Fallible, seeds};
 
 use starlings::NodeBuilder;
 use starlings_jobs::prelude::*;
@@ -67,7 +67,7 @@ fn assert_refused(outcome: Result<u64, impl ToString>, words: &str) {
 
 #[test]
 fn a_database_is_refused_before_the_copy_and_after_the_tables_have_changed() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         add(&deploy(&world, None).await?, "k").await?;
         let node = deploy(&world, Some(world.database())).await?;
         assert_refused(add(&node, "k").await, "\"k\" of \"counts\"");
@@ -89,7 +89,7 @@ fn a_database_is_refused_before_the_copy_and_after_the_tables_have_changed() {
 
 #[test]
 fn a_copy_that_is_killed_half_way_is_refused_until_it_is_repeated() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let node = deploy(&world, None).await?;
         for key in 0..100 {
             add(&node, &key.to_string()).await?;
@@ -112,7 +112,7 @@ fn a_copy_that_is_killed_half_way_is_refused_until_it_is_repeated() {
 
 #[test]
 fn after_a_move_by_an_earlier_release_removed_states_stay_removed() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         add(&deploy(&world, None).await?, "removed").await?;
         // A node without the tables leaves the database as such a move does: with states, and without a stage.
         let database = world.database();
@@ -136,7 +136,7 @@ fn after_a_move_by_an_earlier_release_removed_states_stay_removed() {
 
 #[test]
 fn a_rehearsal_that_has_loaded_an_actor_is_refused_after_the_tables_have_changed() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let node = deploy(&world, None).await?;
         add(&node, "k").await?;
         node.tables().copy_states_to(world.database()).await?;
@@ -149,7 +149,7 @@ fn a_rehearsal_that_has_loaded_an_actor_is_refused_after_the_tables_have_changed
 
 #[test]
 fn only_the_kind_with_uncopied_states_is_refused_until_they_are_removed() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         add(&deploy(&world, None).await?, "k").await?;
         let node = deploy(&world, Some(world.database())).await?;
         let other = node.keyed::<Count>("others").get("k");
@@ -164,7 +164,7 @@ fn only_the_kind_with_uncopied_states_is_refused_until_they_are_removed() {
 
 #[test]
 fn a_kind_with_a_state_in_the_database_needs_no_quorum_of_the_tables() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         for (voters, count) in [(&[][..], 1), (&["a@test", "b@test"], 2)] {
             let database = world.database();
             let startup = async move |mut builder: NodeBuilder| {
@@ -183,7 +183,7 @@ fn a_kind_with_a_state_in_the_database_needs_no_quorum_of_the_tables() {
 
 #[test]
 fn copy_states_to_refuses_to_leave_a_job_behind() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let node = deploy(&world, None).await?;
         add(&node, "k").await?;
         node.queue("work").add(nothing, ()).await?;

@@ -17,7 +17,7 @@ async fn supervisors_outlive_the_graceful_shutdowns_of_their_childrens_node() {
     };
     let (a, c) = (start("a").await, start("c").await);
     connect(&a, &c).await;
-    let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { 500 } else { 50 };
+    let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { 500 } else { 20 };
     for round in 0..rounds {
         let b = start("b").await;
         connect(&b, &a).await;

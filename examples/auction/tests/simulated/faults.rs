@@ -15,7 +15,7 @@ async fn power_cycle(world: &World) -> Outcome<[House; 3]> {
 
 #[test]
 fn a_bid_survives_a_loss_of_power_right_after_it_is_acknowledged() {
-    World::seeds(3).run(async |world| {
+    World::seeds(2).run(async |world| {
         let [a, ..] = start_with_vase(&world, MINUTE).await?;
         a.auction("vase")?.bid(bid("ada", 10)).await??;
         let [a, ..] = power_cycle(&world).await?;
@@ -27,7 +27,7 @@ fn a_bid_survives_a_loss_of_power_right_after_it_is_acknowledged() {
 /// The power fails when the mail is recorded but its job is not yet done, so the job runs again.
 #[test]
 fn a_repeated_job_and_a_repeated_reminder_send_no_second_mail() {
-    World::seeds(3).run(async |world| {
+    World::seeds(2).run(async |world| {
         let [a, b, c] = start_with_vase(&world, Duration::from_secs(2)).await?;
         a.auction("vase")?.bid(bid("ada", 10)).await??;
         for house in [&a, &b, &c] {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::keyed::Kind;
 use starlings::prelude::*;
-use starlings_fixtures::Fallible;
+use starlings_fixtures::{Fallible, seeds};
 use starlings_testing::World;
 use tokio::time::sleep;
 

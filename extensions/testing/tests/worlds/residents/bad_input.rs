@@ -25,7 +25,7 @@ async fn later_host(builder: NodeBuilder) -> Fallible<Node> {
 
 #[test]
 fn a_bad_start_is_refused_with_its_cause() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let startup = async |builder| host_of(builder, declared().max_actors(2)).await;
         let [a] = world.start(["a"], startup).await?;
@@ -54,7 +54,7 @@ fn a_bad_start_is_refused_with_its_cause() {
 
 #[test]
 fn the_methods_of_kept_keys_and_of_residents_do_not_mix() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let [a] = world.start(["a"], host).await?;
         let ordinary = Keyed::<Match>::by(|_| Plan::Play(0)).into_child("ordinary");
@@ -81,7 +81,7 @@ fn the_methods_of_kept_keys_and_of_residents_do_not_mix() {
 
 #[test]
 fn a_node_cannot_host_residents_as_ordinary_keyed_actors() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [_a, _b, _c, web] = cluster(&world).await?;
         let ordinary = Keyed::<Match>::by(|_| Plan::Play(0)).shards(64).into_child("matches");
         let error = Supervisor::one_for_one().child(ordinary).start(&web).await.unwrap_err();
@@ -93,7 +93,7 @@ fn a_node_cannot_host_residents_as_ordinary_keyed_actors() {
 
 #[test]
 fn arguments_that_no_longer_decode_are_reported_and_run_again_after_a_rollback() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let [a] = world.start(["a"], host).await?;
         start_all(&a, 0..1).await?;

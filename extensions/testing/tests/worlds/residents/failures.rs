@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn a_crashed_resident_restarts_with_its_arguments_and_its_queued_casts() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [_a, _b, _c, web] = cluster(&world).await?;
         start_all(&web, 0..1).await?;
         for crashes in 1..=5 {
@@ -24,7 +24,7 @@ fn a_crashed_resident_restarts_with_its_arguments_and_its_queued_casts() {
 fn a_resident_that_keeps_failing_backs_off_and_is_reported() {
     let crashes = |ms| (Plan::CrashAfter(Duration::from_millis(ms)), "a bug");
     for (plan, cause) in [crashes(0), crashes(1500), (Plan::FailToStart, "no pitch")] {
-        World::seeds(1).run(async |world| {
+        seeds(1).run(async |world| {
             LOG.take();
             let [a] = world.start(["a"], host).await?;
             start_all(&a, 0..10).await?;
@@ -72,18 +72,19 @@ async fn restart_after_a_kill(world: &World, total: u32) -> Fallible {
 // promise: residents.run
 #[test]
 fn only_the_residents_of_a_killed_node_restart() {
-    World::seeds(1).run(async |world| restart_after_a_kill(&world, 100).await);
+    seeds(1).run(async |world| restart_after_a_kill(&world, 100).await);
 }
 
 #[test]
 #[ignore = "second tier"]
-fn five_thousand_residents_run_again_after_a_kill() {
-    World::seeds(1).run(async |world| restart_after_a_kill(&world, 5000).await);
+fn thousands_of_residents_run_again_after_a_kill() {
+    let count = if cfg!(starlings_long) { 5000 } else { 2000 };
+    seeds(1).run(async |world| restart_after_a_kill(&world, count).await);
 }
 
 #[test]
 fn each_listed_resident_runs_after_its_starter_was_killed() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, _b, _c, web] = cluster(&world).await?;
         for number in 0..80 {
             let matches = matches(&a);
@@ -124,18 +125,18 @@ async fn finish_on_both_sides(world: &World, partition_s: u64) -> Fallible {
 // promise: residents.stop
 #[test]
 fn residents_that_end_on_one_side_of_a_partition_end_on_both() {
-    World::seeds(1).run(async |world| finish_on_both_sides(&world, 20).await);
+    seeds(1).run(async |world| finish_on_both_sides(&world, 20).await);
 }
 
 #[test]
 fn residents_stay_gone_after_a_partition_that_outlasts_their_tombstones() {
-    World::seeds(1).run(async |world| finish_on_both_sides(&world, 700).await);
+    seeds(1).run(async |world| finish_on_both_sides(&world, 700).await);
 }
 
 // promise: residents.stop
 #[test]
 fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b, c, web] = cluster(&world).await?;
         world.partition(&[&a], &[&b, &c, &web]);
         wait(30).await;
@@ -155,7 +156,7 @@ fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
 
 #[test]
 fn a_frozen_host_only_delays_the_starts_on_other_hosts() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, _b, _c, web] = cluster(&world).await?;
         world.pause(&a);
         start_all(&web, 0..20).await?;
@@ -169,7 +170,7 @@ fn a_frozen_host_only_delays_the_starts_on_other_hosts() {
 
 #[test]
 fn a_restart_of_all_hosts_forgets_the_residents_even_with_a_store() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let database = world.database();
         let startup = async move |builder: NodeBuilder| host(builder.store(database.clone())).await;

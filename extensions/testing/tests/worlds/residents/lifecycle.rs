@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn a_started_resident_is_listed_answers_at_once_and_is_never_idle() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b, c, web] = cluster(&world).await?;
         slow_down(&world, &a, [&b, &c]);
         for number in 0..30 {
@@ -24,7 +24,7 @@ fn a_started_resident_is_listed_answers_at_once_and_is_never_idle() {
 
 #[test]
 fn one_of_two_concurrent_starts_wins_with_its_arguments() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b, _c, web] = cluster(&world).await?;
         let (one, other) = (matches(&a), matches(&web));
         for id in (0..20).map(id) {
@@ -42,7 +42,7 @@ fn one_of_two_concurrent_starts_wins_with_its_arguments() {
 
 #[test]
 fn finished_and_stopped_residents_stay_gone_after_a_kill() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, _b, _c, web] = cluster(&world).await?;
         start_all(&web, 0..40).await?;
         for number in 0..20 {
@@ -64,7 +64,7 @@ fn finished_and_stopped_residents_stay_gone_after_a_kill() {
 
 #[test]
 fn a_reused_id_starts_at_once_without_the_state_of_its_earlier_resident() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [_a, _b, _c, web] = cluster(&world).await?;
         for number in 0..20 {
             matches(&web).start(&id(number), Plan::Play(77)).await?;
@@ -88,7 +88,7 @@ fn a_reused_id_starts_at_once_without_the_state_of_its_earlier_resident() {
 
 #[test]
 fn casts_that_no_resident_handles_become_dead_letters_and_start_nothing() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let [a] = world.start(["a"], host).await?;
         let mut dead_letters = a.dead_letters();
@@ -111,7 +111,7 @@ fn casts_that_no_resident_handles_become_dead_letters_and_start_nothing() {
 
 #[test]
 fn late_casts_neither_reach_the_next_resident_nor_delay_a_shutdown() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [_a, _b, _c, web] = cluster(&world).await?;
         start_all(&web, 0..20).await?;
         for number in 0..20 {
@@ -135,7 +135,7 @@ fn late_casts_neither_reach_the_next_resident_nor_delay_a_shutdown() {
 
 #[test]
 fn residents_outlast_a_restart_of_their_only_host_child() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let [a] = world.start(["a"], client).await?;
         let tree = || Supervisor::one_for_one().child(declared().into_child("matches"));
@@ -155,7 +155,7 @@ fn residents_outlast_a_restart_of_their_only_host_child() {
 #[test]
 #[ignore = "second tier"]
 fn a_list_of_several_pages_has_each_id_once() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         LOG.take();
         let [a] = world.start(["a"], host).await?;
         start_all(&a, 0..16_500).await?;

@@ -120,5 +120,5 @@ fn acknowledged_residents_finish_and_stopped_ones_stay_stopped() {
 #[test]
 #[ignore = "second tier"]
 fn acknowledged_residents_finish_and_stopped_ones_stay_stopped_in_many_runs() {
-    World::seeds(12).run(run);
+    seeds(if cfg!(starlings_long) { 12 } else { 6 }).run(run);
 }

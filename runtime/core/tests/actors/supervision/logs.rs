@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::{
-    ExitReason, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec_on,
+    ExitReason, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec, spec_on,
 };
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
@@ -114,4 +114,30 @@ async fn a_subscriber_that_panics_at_a_restart_does_not_start_the_child_again() 
     first.end(ExitReason::error("bad")).unwrap();
     up(&node, &supervisor, "job", Some(&first)).await;
     assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_type_that_keeps_failing_does_not_hide_the_failure_of_another() {
+    let (node, log, listener) = (node("a@h"), worker::Log::default(), Log::default());
+    let _listening = listener.listen();
+    let supervisor = Supervisor::one_for_one()
+        .intensity(100, Duration::from_secs(60))
+        .child(Plan::new("job", &log).child())
+        .child(spec::<Counter>(0).id("counter"))
+        .start(&node)
+        .await
+        .unwrap();
+
+    let mut job = up(&node, &supervisor, "job", None).await;
+    for _ in 0..30 {
+        job.end(ExitReason::error("bad")).unwrap();
+        job = up(&node, &supervisor, "job", Some(&job)).await;
+    }
+    assert_eq!(lines_containing(&listener, "child exited").len(), 20);
+
+    let children = supervisor.which_children().await.unwrap();
+    let counter = children.iter().find(|child| child.id == "counter").unwrap();
+    node.kill(counter.pid.as_ref().unwrap());
+    eventually("it is logged", async || lines_containing(&listener, "child exited").len() == 21)
+        .await;
 }

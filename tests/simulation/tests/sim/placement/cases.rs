@@ -169,6 +169,29 @@ fn two_nodes_heal_over_a_third_one_alone() {
     each_seed(8, case::<Shards>);
 }
 
+/// Method: the delays differ so much that a third host may see the loser's withdrawal before the winner's claim.
+#[test]
+fn no_host_takes_a_shard_while_its_conflict_is_settled() {
+    each_seed(8, |seed| {
+        let mut random = Random::new(seed);
+        let latency_max = Duration::from_millis(100);
+        let conditions =
+            NetworkConditions { latency_max, ..NetworkConditions::sessions(&mut random) };
+        let world = World::new("no_host_takes_a_shard", seed, 4, conditions);
+        let mut cluster = settled(Cluster::<Shards>::in_world(world, random, 24, Faults::Cuts), 4);
+        cluster.run_secs(40);
+        cluster.world.partition(&[0]);
+        cluster.run_secs(8);
+        cluster.cast_to_all();
+        cluster.run_secs(1);
+
+        let starts = cluster.tally().starts;
+        cluster.world.heal();
+        cluster.run_secs(5);
+        expect_starts(&cluster, starts);
+    });
+}
+
 /// A standby that is in doubt must not take the name when the session is back but the owner's claims have not arrived
 /// yet.
 // promise: supervisor.seen
