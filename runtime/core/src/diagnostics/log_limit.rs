@@ -33,8 +33,10 @@ impl Node {
     pub(crate) fn admit_log_line(&self, subject: &str) -> Option<Line> {
         let (limit, now) = (self.extension(LogLimit::default), Instant::now());
         let mut periods = limit.0.lock();
-        let first = Period { began: now, lines: 0, omitted: 0 };
-        let period = periods.entry(subject.to_owned()).or_insert(first);
+        let Some(period) = periods.get_mut(subject) else {
+            periods.insert(subject.to_owned(), Period { began: now, lines: 1, omitted: 0 });
+            return Some(Line { omitted: None });
+        };
         if period.began + WARNING_PAUSE <= now {
             period.began = now;
             period.lines = 0;
