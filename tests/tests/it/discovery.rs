@@ -8,7 +8,7 @@ use starlings::discovery::{
 };
 use starlings::prelude::*;
 use starlings::until;
-use starlings_fixtures::{DEADLINE, free_address, skip};
+use starlings_fixtures::{DEADLINE, free_address, send_signal, skip};
 use tokio::time::Instant;
 
 use crate::binary::starlings;
@@ -67,19 +67,15 @@ fn nodes_that_start_together_find_each_other() {
 #[test]
 fn a_stopped_process_hides_no_other() {
     let names = free();
-    let signal = |shell: &Shell, signal: &str| {
-        let sent = Command::new("kill").args([signal, &*shell.process()]).status();
-        assert!(sent.unwrap().success());
-    };
     let first = start("a@localhost", &[], &names);
     let mut b = start("b@localhost", &[], &names);
     assert_eq!(b.ok("connect a@localhost"), true);
-    signal(&first, "-STOP");
+    send_signal(first.process(), "-STOP");
     let mut c = start("c@localhost", &[], &names);
     c.until("connect b@localhost", &json!(true));
     let mut d = start("d@localhost", &[], &names);
     d.until("connect c@localhost", &json!(true));
-    signal(&first, "-CONT");
+    send_signal(first.process(), "-CONT");
 }
 
 /// Goal: a node on the same machine with a different cookie is logged once, and `connect` reports the mismatch.

@@ -1,8 +1,7 @@
 //! Remote function calls between processes.
 
-use std::process::Command;
-
 use serde_json::json;
+use starlings_fixtures::send_signal;
 use tokio::time::Instant;
 
 use crate::shell::Shell;
@@ -27,21 +26,16 @@ fn a_function_runs_in_another_process() {
 #[test]
 fn a_timeout_comes_on_time_from_a_process_that_is_paused() {
     let (mut a, b) = Shell::pair();
-    signal(&b, "STOP");
+    send_signal(b.process(), "-STOP");
     let start = Instant::now();
     assert_eq!(a.refused("run b@localhost 0 timeout 500"), "Timeout");
     let took = start.elapsed().as_millis();
     assert!((500..2000).contains(&took), "{took} ms");
-    signal(&b, "CONT");
+    send_signal(b.process(), "-CONT");
     assert_eq!(
         a.ok("run b@localhost 1"),
         "b@localhost",
         "must not be the late reply to the first call"
     );
     assert_eq!(a.ok("flush"), json!([]));
-}
-
-fn signal(shell: &Shell, signal: &str) {
-    let sent = Command::new("kill").arg(format!("-{signal}")).arg(shell.process()).status();
-    assert!(sent.unwrap().success());
 }

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use starlings_fixtures::{DEADLINE, skip};
+use starlings_fixtures::{DEADLINE, send_signal, skip};
 use tokio::time::Instant;
 
 /// Polls `look` until its result satisfies `fits`, and returns that result.
@@ -45,9 +45,7 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        assert!(
-            Command::new("kill").args([name, &self.0.id().to_string()]).status().unwrap().success()
-        );
+        send_signal(self.0.id(), name);
     }
 }
 

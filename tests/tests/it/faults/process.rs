@@ -264,8 +264,7 @@ impl Process {
 
     /// Sends a signal to the process. `signal` is an option of `kill`, such as `-STOP`.
     pub(crate) fn signal(&self, signal: &str) {
-        let id = self.id.to_string();
-        assert!(Program::new("kill").args([signal, &id]).status().unwrap().success());
+        starlings_fixtures::send_signal(self.id, signal);
     }
 
     /// How many files it has open.
