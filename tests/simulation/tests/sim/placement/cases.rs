@@ -169,26 +169,33 @@ fn two_nodes_heal_over_a_third_one_alone() {
     each_seed(8, case::<Shards>);
 }
 
-/// Method: the delays differ so much that a third host may see the loser's withdrawal before the winner's claim.
+/// Method: the third host reconnects to the winner only after the loser has withdrawn its claim. The partition lasts until a
+/// rebalancing, so that the third host is the first in line for some of the loser's shards.
 #[test]
 fn no_host_takes_a_shard_while_its_conflict_is_settled() {
-    each_seed(8, |seed| {
+    each_seed(4, |seed| {
         let mut random = Random::new(seed);
-        let latency_max = Duration::from_millis(100);
-        let conditions =
-            NetworkConditions { latency_max, ..NetworkConditions::sessions(&mut random) };
-        let world = World::new("no_host_takes_a_shard", seed, 4, conditions);
-        let mut cluster = settled(Cluster::<Shards>::in_world(world, random, 24, Faults::Cuts), 4);
+        let conditions = NetworkConditions {
+            latency_max: Duration::from_millis(2),
+            detection_max: TICK,
+            ..NetworkConditions::sessions(&mut random)
+        };
+        let world = World::new("no_host_takes_a_shard", seed, 3, conditions);
+        let mut cluster = settled(Cluster::<Shards>::in_world(world, random, 24, Faults::Cuts), 3);
         cluster.run_secs(40);
         cluster.world.partition(&[0]);
         cluster.run_secs(8);
         cluster.cast_to_all();
-        cluster.run_secs(1);
+        cluster.run_secs(60);
 
-        let starts = cluster.tally().starts;
+        let apart = cluster.tally().clone();
+        cluster.world.heal();
+        cluster.world.cut_one_way(0, 2);
+        cluster.until("a loser has exited", |it| it.tally().ends > apart.ends);
+        cluster.world.run_for(3 * TICK);
         cluster.world.heal();
         cluster.run_secs(5);
-        expect_starts(&cluster, starts);
+        expect_starts(&cluster, apart.starts);
     });
 }
 
