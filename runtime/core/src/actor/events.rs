@@ -111,6 +111,23 @@ enum Content {
     Other(Box<dyn Event>),
 }
 
+/// An event that waits for its timer. It takes much less memory than the [`Info`] that it becomes.
+pub(crate) struct WaitingEvent {
+    event: Box<dyn Event>,
+    follows: Option<Box<TraceContext>>,
+}
+
+impl WaitingEvent {
+    pub(crate) fn new(event: impl Event) -> Self {
+        Self { event: Box::new(event), follows: TraceContext::current().map(Box::new) }
+    }
+
+    pub(crate) fn into_info(self) -> Info {
+        let content = Content::Other(self.event);
+        Info(Box::new(Inner { content, follows: self.follows, token: None, concern: None }))
+    }
+}
+
 /// A value that can be sent to an actor as an event. Every `Debug + Send + 'static` type implements this trait.
 pub trait Event: Any + Send + fmt::Debug {
     #[doc(hidden)]

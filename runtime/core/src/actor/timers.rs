@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::actor::cell::AnyCell;
-use crate::actor::events::{Event, Info};
+use crate::actor::events::{Event, Info, WaitingEvent};
 use crate::hosting::effects::{Scheduled, note_scheduled};
 use crate::hosting::handoff::Busy;
 use crate::node::Node;
@@ -30,9 +30,12 @@ pub const INTERVAL_MIN: Duration = Duration::from_millis(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimerRef {
     actor: u64,
-    /// Each actor numbers its own timers, so that it shares no counter with others.
-    number: u64,
+    number: TimerNumber,
 }
+
+/// Identifies a timer within its actor. Each actor numbers its own timers, so that it shares no counter with others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct TimerNumber(u64);
 
 /// A timer that is cancelled when this value is dropped.
 ///
@@ -64,7 +67,7 @@ pub(crate) struct ActorTimers {
     cell: Arc<dyn AnyCell>,
     serial: u64,
     next_number: AtomicU64,
-    set: Mutex<SmallMap<TimerRef, Timer>>,
+    set: Mutex<SmallMap<TimerNumber, Timer>>,
 }
 
 struct Timer {
@@ -74,13 +77,13 @@ struct Timer {
 }
 
 enum TimerKind {
-    Once { event: Info, _busy: Option<Busy> },
+    Once { event: WaitingEvent, _busy: Option<Busy> },
     Every(Duration, Box<dyn FnMut() -> Info + Send>),
 }
 
 /// The entry in the mailbox for a timer that is due.
 #[derive(Debug)]
-pub(crate) struct TimerFired(TimerRef);
+pub(crate) struct TimerFired(TimerNumber);
 
 impl ActorTimers {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>) -> Self {
@@ -89,10 +92,8 @@ impl ActorTimers {
     }
 
     pub(crate) fn once(&self, after: Duration, event: impl Event) -> TimerRef {
-        self.set(
-            after,
-            TimerKind::Once { event: Info::new(event), _busy: self.cell.core().busy_guard() },
-        )
+        let event = WaitingEvent::new(event);
+        self.set(after, TimerKind::Once { event, _busy: self.cell.core().busy_guard() })
     }
 
     pub(crate) fn every<E: Event>(
@@ -110,7 +111,7 @@ impl ActorTimers {
 
     /// Cancels a timer, and returns the time that was left.
     pub(crate) fn cancel(&self, timer: TimerRef) -> Option<Duration> {
-        let timer = self.set.lock().remove(&timer)?;
+        let timer = self.set.lock().remove(&self.own(timer)?)?;
         Some(self.cancel_entry(timer).saturating_duration_since(Instant::now()))
     }
 
@@ -134,7 +135,7 @@ impl ActorTimers {
     }
 
     pub(crate) fn left(&self, timer: TimerRef) -> Option<Duration> {
-        let due = self.set.lock().get(&timer)?.due;
+        let due = self.set.lock().get(&self.own(timer)?)?.due;
         Some(due.saturating_duration_since(Instant::now()))
     }
 
@@ -146,6 +147,11 @@ impl ActorTimers {
         }
     }
 
+    /// Returns the number of a timer, unless it belongs to another actor.
+    fn own(&self, timer: TimerRef) -> Option<TimerNumber> {
+        (timer.actor == self.serial).then_some(timer.number)
+    }
+
     /// Cancels a timer that was removed from the table, and returns the time at which it was due. A panic while
     /// dropping its event does not reach the caller, which may be tearing down the actor.
     fn cancel_entry(&self, Timer { due, key, kind }: Timer) -> Instant {
@@ -155,14 +161,14 @@ impl ActorTimers {
     }
 
     /// Returns the event of a timer that is due, or `None` if the timer was cancelled.
-    fn take(&self, timer: TimerRef) -> Option<Info> {
+    fn take(&self, timer: TimerNumber) -> Option<Info> {
         // The closure of a periodic timer is application code, so it runs outside of the lock.
         let (due, kind) = {
             let entry = self.set.lock().remove(&timer)?;
             (entry.due, entry.kind)
         };
         let (period, mut make) = match kind {
-            TimerKind::Once { event, .. } => return Some(event),
+            TimerKind::Once { event, .. } => return Some(event.into_info()),
             TimerKind::Every(period, make) => (period, make),
         };
         if let Some(activity) = self.cell.activity() {
@@ -178,17 +184,17 @@ impl ActorTimers {
     }
 
     fn set(&self, after: Duration, kind: TimerKind) -> TimerRef {
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let number = TimerNumber(self.next_number.fetch_add(1, Ordering::Relaxed));
         let timer = TimerRef { actor: self.serial, number };
         note_scheduled(Scheduled::Timer(timer));
         let due = saturating_add(Instant::now(), after);
         let mut set = self.set.lock();
-        let key = self.schedule(timer, due);
-        set.insert(timer, Timer { due, key, kind });
+        let key = self.schedule(number, due);
+        set.insert(number, Timer { due, key, kind });
         timer
     }
 
-    fn schedule(&self, timer: TimerRef, due: Instant) -> TimerKey {
+    fn schedule(&self, timer: TimerNumber, due: Instant) -> TimerKey {
         self.node.set_timer(due, TimerAction::Timer(Arc::clone(&self.cell), timer))
     }
 }
@@ -202,7 +208,7 @@ fn next_due(due: Instant, period: Duration, now: Instant) -> Instant {
 }
 
 /// Reports to an actor that one of its timers is due.
-pub(crate) fn ring(cell: &dyn AnyCell, timer: TimerRef) {
+pub(crate) fn ring(cell: &dyn AnyCell, timer: TimerNumber) {
     cell.push_info(Info::new(TimerFired(timer)));
 }
 

@@ -30,7 +30,7 @@ use waits::{SWEEP, Waits};
 use wheel::{Wheel, WheelKey};
 
 use crate::actor::cell::AnyCell;
-use crate::actor::timers::{self, TimerRef};
+use crate::actor::timers::{self, TimerNumber};
 use crate::diagnostics::awaiting;
 use crate::node::Node;
 use crate::node::per_thread::{NodeHandle, Padded, PerThread, ThreadIndex};
@@ -49,7 +49,7 @@ pub(crate) fn saturating_add(from: Instant, after: Duration) -> Instant {
 /// What happens when a timer is due.
 pub(crate) enum TimerAction {
     Wake(Waker),
-    Timer(Arc<dyn AnyCell>, TimerRef),
+    Timer(Arc<dyn AnyCell>, TimerNumber),
     Run(Box<dyn FnOnce() + Send>),
 }
 

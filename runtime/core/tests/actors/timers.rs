@@ -143,6 +143,18 @@ async fn a_cancelled_timer_is_not_seen_and_says_what_was_left() {
 /// delivered.
 // promise: timer.cancel: After a timer is cancelled, the actor does not see its event.
 #[tokio::test(start_paused = true)]
+async fn the_timer_of_another_actor_cancels_nothing() {
+    let (node, clock) = clock().await;
+    let other = node.spawn::<Clock>(()).await.unwrap();
+    clock.once("own", Duration::from_secs(1)).await.unwrap();
+    let foreign = other.once("foreign", Duration::from_secs(1)).await.unwrap();
+
+    assert_eq!(clock.cancel(foreign).await.unwrap(), None);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!((seen(&clock).await.len(), seen(&other).await.len()), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timer_that_has_rung_can_be_cancelled_until_its_event_is_handled() {
     let (_node, clock) = clock().await;
     let timer = clock.once("never", Duration::from_secs(1)).await.unwrap();
