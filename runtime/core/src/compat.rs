@@ -44,6 +44,20 @@ impl Node {
         self.platform().runtime().clone()
     }
 
+    /// Like [`Node::deliver_to_all`] for one actor. Returns `false` if it does not exist.
+    #[doc(hidden)]
+    pub fn deliver_checked(
+        &self,
+        pid: &AnyPid,
+        key: MethodKey,
+        check: Check<'_>,
+        payload: &[u8],
+    ) -> bool {
+        let exists = self.cell_of(pid).is_some();
+        self.deliver_to_all(std::iter::once(pid.clone()), key, check, payload);
+        exists
+    }
+
     /// Like `deliver_checked`, but compares only the key of the method.
     #[doc(hidden)]
     #[deprecated(since = "0.1.3", note = "use `deliver_checked`")]

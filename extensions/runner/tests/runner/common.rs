@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::{Timestamp, ToSpan as _};
 use starlings::until;
-use starlings_fixtures::{DEADLINE, free_address};
+use starlings_fixtures::{DEADLINE, free_address, send_signal};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -77,9 +77,8 @@ impl Service {
         assert!(outcome.is_ok(), "never ready:\n{}", self.log());
     }
 
-    pub(crate) async fn signal(&self, name: &str) {
-        let kill = format!("kill -{name} {}", self.child.as_ref().unwrap().id().unwrap());
-        assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+    pub(crate) fn signal(&self, name: &str) {
+        send_signal(self.child.as_ref().unwrap().id().unwrap(), &format!("-{name}"));
     }
 
     pub(crate) async fn kill(&mut self) {
@@ -95,7 +94,7 @@ impl Service {
     }
 
     pub(crate) async fn stop(&mut self) {
-        self.signal("TERM").await;
+        self.signal("TERM");
         self.exits(0, "node shutting down").await;
     }
 }

@@ -21,7 +21,7 @@ const SHUT_DOWN: &str = "node shutting down";
 async fn without_probes_an_interrupt_waits_for_no_load_balancer() {
     let mut service = Service::new("tree");
     service.start(&[LONG_GRACE, NO_PROBES]).logs("the supervision tree has started").await;
-    service.signal("INT").await;
+    service.signal("INT");
     service.exits(0, "starting with NAMES=off NODE=shop@localhost STORE=./shop-data").await;
 }
 
@@ -29,11 +29,11 @@ async fn without_probes_an_interrupt_waits_for_no_load_balancer() {
 async fn a_withdrawn_node_keeps_serving_until_a_second_signal() {
     let mut service = Service::new("serves");
     service.start(&[LONG_GRACE]).ready().await;
-    service.signal("TERM").await;
+    service.signal("TERM");
     until(DEADLINE, async || !passes(service.probes, "ready").await).await.unwrap();
     let mut events = send(service.http, "GET /events").await.unwrap();
     events.read_u8().await.unwrap();
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(1, "a second signal has arrived").await;
 }
 
@@ -53,7 +53,7 @@ async fn a_signal_ends_a_start_that_waits_for_its_voters() {
     service.logs("the service is waiting to start").await;
     assert!(passes(service.probes, "live").await);
     assert!(!passes(service.probes, "ready").await);
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(0, "a signal has ended the start waiting=").await;
 }
 
@@ -107,7 +107,7 @@ async fn tables_are_created_in_a_named_folder_only_with_a_permission() {
     service.start(&[store, ("CREATE_UNTIL", "2999-01-01")]).exits(1, "or earlier").await;
     service.levels = "shop=debug";
     service.start(&[store, ("CREATE_UNTIL", &date_in(-1))]).logs("attach HOST:PORT init").await;
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(0, "the service is waiting to start").await;
     service.levels = "";
     service.start(&[store, ("CREATE_UNTIL", &date_in(1))]).exits(0, "tree has started").await;
@@ -203,7 +203,7 @@ async fn a_program_that_ignores_stop_is_never_ready_and_is_cut_off() {
     service.start(&[SHORT_GRACE]).logs("the supervision tree has started").await;
     let refusal = request(service.probes, "GET /health/ready").await.unwrap_err();
     assert!(refusal.contains("awaits `stop`"), "{refusal}");
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(1, "the program was cut off").await;
     assert!(service.log().contains(SHUT_DOWN));
 }
@@ -221,7 +221,7 @@ async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
 async fn a_shutdown_that_is_cut_off_fails() {
     let mut service = Service::new("stubborn");
     service.start(&[("GRACE_PERIOD", "20"), MEMORY]).ready().await;
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(1, "the shutdown was cut off in the phase").await;
 }
 
@@ -229,6 +229,6 @@ async fn a_shutdown_that_is_cut_off_fails() {
 async fn a_program_that_blocks_its_thread_ends_with_the_grace_period() {
     let mut service = Service::new("blocks");
     service.start(&[("GRACE_PERIOD", "2")]).ready().await;
-    service.signal("TERM").await;
+    service.signal("TERM");
     service.exits(1, "the grace period is over").await;
 }

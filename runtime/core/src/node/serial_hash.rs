@@ -47,3 +47,21 @@ impl Hasher for SerialHasher {
         self.run.finish() ^ self.place ^ (self.place << TAG_SHIFT)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ordered::OrdSet;
+
+    #[test]
+    fn the_serials_of_a_run_get_neighbouring_buckets_and_different_tags() {
+        let hash = SerialHash::default();
+        let run =
+            Vec::from_iter((0..8_u64).map(|place| hash.hash_one(4097 + (place << PLACE_SHIFT))));
+        let distinct = |part: fn(&u64) -> u64| run.iter().map(part).collect::<OrdSet<_>>().len();
+
+        assert_eq!(distinct(|hash| (hash & 0xffff_ffff) / 8), 1);
+        assert_eq!(distinct(|hash| hash % 8), 8);
+        assert_eq!(distinct(|hash| hash >> TAG_SHIFT), 8);
+    }
+}

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use starlings_fixtures::DEADLINE;
+use starlings_fixtures::{DEADLINE, send_signal};
 use starlings_tests::teller::{Answer, Ask, Outcome, Request, Response, TELLERS};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpListener;
@@ -170,8 +170,7 @@ impl Tellers {
 
     pub(super) fn signal(&self, node: usize, signal: &str) {
         let id = self.processes.lock().unwrap()[node].as_ref().unwrap().child.id().unwrap();
-        let mut kill = std::process::Command::new("sh");
-        assert!(kill.args(["-c", &format!("kill -{signal} {id}")]).status().unwrap().success());
+        send_signal(id, &format!("-{signal}"));
     }
 
     /// Sends a request, and records it in the history. Returns `Unknown` if the answer is late.
