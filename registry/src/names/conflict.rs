@@ -95,8 +95,9 @@ impl Loss {
             node.journal().note((Topic::Names, "Conflict"), name, Some(&loser), &why);
         }
 
-        let reason =
-            ExitReason::custom(ExitReason::NAME_CONFLICT, format!("{name} belongs to {winner}"));
+        let cause = if is_by_newer { ExitReason::NEWER_CLAIM } else { "" };
+        let message = format!("{cause}{name} belongs to {winner}");
+        let reason = ExitReason::custom(ExitReason::NAME_CONFLICT, message);
         match policy {
             Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),

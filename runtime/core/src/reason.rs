@@ -43,6 +43,10 @@ impl ExitReason {
     /// The [kind](ExitReason::kind) of the reason with which an actor exits after it has lost its cluster name.
     pub const NAME_CONFLICT: &str = "NameConflict";
 
+    /// The message of a name conflict begins with this if the winner has claimed the name with `newest_wins`.
+    #[doc(hidden)]
+    pub const NEWER_CLAIM: &str = "after a newer claim, ";
+
     /// The [kind](ExitReason::kind) of the reason with which an actor exits after another instance has taken over its
     /// saved state. This is not a crash: it does not count towards the restart intensity of a supervisor.
     pub const REPLACED: &str = "Replaced";
@@ -55,6 +59,13 @@ impl ExitReason {
     /// Whether it is the store of the actor's saved state that has ended the actor.
     pub(crate) fn is_of_store(&self) -> bool {
         [Self::REPLACED, Self::NO_STORE].contains(&self.kind())
+    }
+
+    /// Whether a newer actor has taken this one's place, as the program intends.
+    pub(crate) fn is_succession(&self) -> bool {
+        let Self::Custom { kind, message } = self else { return false };
+        let is_claim = kind == Self::NAME_CONFLICT && message.starts_with(Self::NEWER_CLAIM);
+        is_claim || kind == Self::REPLACED
     }
 
     /// Creates an [`ExitReason::Error`] with this message, truncated to [`REASON_BYTES_MAX`].

@@ -68,7 +68,7 @@ fn failure_kind(reason: &ExitReason) -> Option<&'static str> {
         ExitReason::Normal | ExitReason::Shutdown => None,
         // `Idle` is a passivated keyed actor, and `Stopped` is a ractor actor that was stopped with a reason.
         ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => None,
-        ExitReason::Custom { kind, .. } if kind == ExitReason::REPLACED => None,
+        ExitReason::Custom { .. } if reason.is_succession() => None,
         ExitReason::Killed => Some("Killed"),
         ExitReason::NoProc => Some("NoProc"),
         ExitReason::NoConnection => Some("NoConnection"),

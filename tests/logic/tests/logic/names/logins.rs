@@ -7,6 +7,7 @@ use starlings::prelude::*;
 use starlings::{NameError, NamesError};
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{on_all, secs, simulate};
+use starlings_runtime::service::Topic;
 use tokio::time::sleep;
 
 use super::{LeaderMethods as _, NAME, has_name, leader};
@@ -58,6 +59,8 @@ fn a_login_stops_the_previous_one_on_any_node() {
 
         until_owner(&nodes, &previous).await;
         assert_eq!([logouts(a), logouts(b)].concat(), ["NameConflict"; 4]);
+        let counts = [a.journal().counts(), b.journal().counts()].concat();
+        assert!(counts.iter().all(|(topic, ..)| *topic != Topic::Failures), "{counts:?}");
     });
 }
 
