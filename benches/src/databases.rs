@@ -44,7 +44,10 @@ const PG_LOCK: &str = r"\set number :number + 1
     select starlings.release(1, :claim);";
 
 const LUA_COMMON: &str = include_str!("../../extensions/redis/lua/common.lua");
-const LUA_STATES: &str = include_str!("../../extensions/redis/lua/states.lua");
+const LUA_STATES: &str = concat!(
+    include_str!("../../extensions/redis/lua/rows.lua"),
+    include_str!("../../extensions/redis/lua/states.lua")
+);
 const LUA_LOCKS: &str = include_str!("../../extensions/redis/lua/locks.lua");
 
 struct Saver(Vec<u8>);
@@ -306,6 +309,7 @@ fn redis_locks(redis: &RedisServer) -> Result<f64> {
                 "claim",
                 "holder",
                 "key",
+                "",
                 "",
                 "",
             ],
