@@ -139,9 +139,6 @@ async fn a_cancelled_timer_is_not_seen_and_says_what_was_left() {
     assert_eq!(seen(&clock).await, []);
 }
 
-/// The event waits in the mailbox while the actor is busy. If the timer is cancelled then, the event must not be
-/// delivered.
-// promise: timer.cancel: After a timer is cancelled, the actor does not see its event.
 #[tokio::test(start_paused = true)]
 async fn the_timer_of_another_actor_cancels_nothing() {
     let (node, clock) = clock().await;
@@ -154,6 +151,9 @@ async fn the_timer_of_another_actor_cancels_nothing() {
     assert_eq!((seen(&clock).await.len(), seen(&other).await.len()), (1, 1));
 }
 
+/// The event waits in the mailbox while the actor is busy. If the timer is cancelled then, the event must not be
+/// delivered.
+// promise: timer.cancel: After a timer is cancelled, the actor does not see its event.
 #[tokio::test(start_paused = true)]
 async fn a_timer_that_has_rung_can_be_cancelled_until_its_event_is_handled() {
     let (_node, clock) = clock().await;
