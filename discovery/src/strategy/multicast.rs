@@ -374,7 +374,7 @@ mod tests {
 
     /// Goal: nodes with the same cookie find each other within a second, and ignore other nodes.
     #[tokio::test]
-    #[ignore = "second tier"]
+    #[ignore = "real time"]
     async fn nodes_with_one_cookie_hear_each_other() {
         let (group, _reserved) = group();
         let discovered = |name: &str| DiscoveredNode {
@@ -397,7 +397,7 @@ mod tests {
 
     /// Goal: a datagram that is truncated, altered, replayed or from another cluster is ignored.
     #[tokio::test]
-    #[ignore = "second tier"]
+    #[ignore = "real time"]
     async fn datagrams_that_prove_nothing_are_dropped() {
         let (group, _reserved) = group();
         let mut listener = Listener::open(group).unwrap();

@@ -62,7 +62,7 @@ fn what_is_wrong_is_named() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_name_leads_to_its_addresses() {
     let found = Dns::new("localhost", 4040).look(&here()).await.unwrap();
     assert!(found.iter().any(|place| place.address == "127.0.0.1:4040"), "{found:?}");

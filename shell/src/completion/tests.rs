@@ -66,7 +66,7 @@ fn an_attached_shell_offers_only_what_it_can_run() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn the_words_come_from_the_attached_node() {
     let builder = |name| Node::builder(name).listen("127.0.0.1:0").cookie("tab").port_mapper(None);
     let shop = builder("shop@h1").start().await.unwrap();

@@ -74,7 +74,7 @@ fn the_checksum_may_fall_anywhere_around_the_end_of_a_chunk() {
 // a truncated or damaged backup, and never replaces a tables file. The restored Raft group has no locks, and its
 // fencing tokens are higher than those from before the backup.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn every_truncation_and_every_flipped_bit_is_noticed() {
     let bytes = small();
     assert!(matches!(decode(&[]), Err(Fault::Empty)));

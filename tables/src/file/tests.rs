@@ -164,7 +164,7 @@ fn a_check_is_due_at_the_first_save_and_when_few_rows_have_halved() {
 // promise: table.space: When removals leave most of a tables file free, the file shrinks: while the node runs if at
 // most 8 MiB of rows are left, and otherwise after the next start.
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_running_node_gives_space_back_if_few_rows_stay() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -183,7 +183,7 @@ async fn a_running_node_gives_space_back_if_few_rows_stay() {
 
 // promise: table.space
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_file_with_many_rows_is_compacted_after_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -198,7 +198,7 @@ async fn a_file_with_many_rows_is_compacted_after_the_next_start() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_failed_compaction_loses_nothing_and_waits_for_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -228,7 +228,7 @@ async fn a_failed_compaction_loses_nothing_and_waits_for_the_next_start() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_futile_compaction_is_not_repeated_after_a_start() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -243,7 +243,7 @@ async fn a_futile_compaction_is_not_repeated_after_a_start() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_file_that_has_grown_since_a_futile_compaction_is_compacted() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -267,7 +267,7 @@ async fn a_small_table_is_deleted_by_the_save_itself() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_deletion_continues_after_a_restart_and_ends_with_a_compaction() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;
@@ -303,7 +303,7 @@ fn a_postponed_check_is_due_only_with_few_rows() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn discarded_rows_do_not_pile_up_without_steps() {
     let folder = tempfile::tempdir().unwrap();
     let (file, _) = load(folder.path()).await;

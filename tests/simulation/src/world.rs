@@ -256,7 +256,7 @@ impl<M: Machine> World<M> {
             .collect();
         panic!(
             "{invariant}: {why}\nseed {} step {} at {:?}, {:?}\nlast events:\n{}nodes:\n{nodes}\
-             reproduce: STARLINGS_SEED={} cargo test -p starlings-simulation --test sim {} -- --include-ignored\n",
+             reproduce: STARLINGS_SEED={} cargo test --workspace --test sim {} -- --include-ignored\n",
             self.seed,
             self.steps,
             self.now,

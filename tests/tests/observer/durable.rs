@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
-use crate::http::get;
 use crate::prometheus::value;
 use crate::shop::Shop;
 use crate::until;
+use starlings_fixtures::http::get;
 
 const ERROR: &str = "closed <img src=x>";
 

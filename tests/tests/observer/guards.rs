@@ -11,9 +11,9 @@ use starlings::inspection::Reports;
 use starlings_fixtures::{DEADLINE, alone};
 use starlings_observer::{Observer, ObserverError};
 
-use crate::http::{get, send};
 use crate::shop::Shop;
 use crate::until;
+use starlings_fixtures::http::{get, send};
 
 const TOKEN: &str = "a-token-of-the-tests";
 

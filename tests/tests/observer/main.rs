@@ -16,7 +16,6 @@ mod causes;
 mod diagnosed;
 mod durable;
 mod guards;
-mod http;
 mod jobs;
 mod page;
 mod pods;
@@ -30,5 +29,7 @@ mod replicas;
 mod shop;
 mod timings;
 
-use programs::{has, until};
+use programs::has;
+use starlings_fixtures::http;
+use starlings_fixtures::polling::until;
 use starlings_tests::binary;

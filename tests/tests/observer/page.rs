@@ -194,7 +194,7 @@ fn observe_drops_a_node_that_is_forgotten() {
         "GET /api/report?name=node HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}"
     );
     until(
-        || crate::http::send(address, &head, "").unwrap().2,
+        || starlings_fixtures::http::send(address, &head, "").unwrap().2,
         |it| it.contains(r#""unreached":{}"#),
     );
 }
@@ -208,7 +208,7 @@ fn observe(shops: &[&Shop]) -> (Process, String) {
     (process, words.remove(0))
 }
 
-/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work -- --ignored`.
+/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --workspace --test observer at_work -- --ignored`.
 #[test]
 fn a_shop_at_work_has_its_picture_taken() {
     let [a, b, c] = Shop::three();

@@ -13,9 +13,9 @@ use std::{io, thread};
 
 use starlings_fixtures::free_address;
 
-use crate::http::get;
 use crate::programs::Process;
 use crate::until;
+use starlings_fixtures::http::get;
 
 const SPEC: &str = include_str!("../../../examples/kubernetes/shop.yaml");
 

@@ -1,26 +1,9 @@
-//! Running other programs, and waiting for what they do. The tests of `examples/auction` use this file too.
+//! Running other programs. The tests of `examples/auction` use this file too.
 
-use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use starlings_fixtures::{DEADLINE, send_signal, skip};
-use tokio::time::Instant;
-
-/// Polls `look` until its result satisfies `fits`, and returns that result.
-#[track_caller]
-pub(crate) fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let seen = look();
-        if fits(&seen) {
-            return seen;
-        }
-        assert!(Instant::now() < deadline, "the condition was never met; last value: {seen:#?}");
-        std::thread::park_timeout(Duration::from_millis(100));
-    }
-}
+use starlings_fixtures::{send_signal, skip};
 
 /// Whether a program is installed. If not, reports the test as skipped.
 pub(crate) fn has(program: &str) -> bool {

@@ -12,10 +12,10 @@ use starlings_fixtures::free_address;
 use starlings_observer::Observer;
 
 use crate::diagnosed::{KIND, Till, host_tills};
-use crate::http::{get, send};
 use crate::programs::Process;
 use crate::shop::Shop;
 use crate::{has, until};
+use starlings_fixtures::http::{get, send};
 
 const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/monitoring");
 

@@ -9,8 +9,8 @@ use starlings::pipe::{Credentials, TlsPipe, WebSocketPipe};
 use starlings::prelude::*;
 use starlings_observer::Observer;
 
-use crate::http::get;
 use crate::until;
+use starlings_fixtures::http::get;
 
 const OLD: &str = "the cookie of the old secret";
 const NEW: &str = "the cookie of the new secret";

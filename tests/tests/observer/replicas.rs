@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::browser::Browser;
-use crate::http::send;
 use crate::shop::Shop;
+use starlings_fixtures::http::send;
 
 const GROUP: &str = "hall <img src=x>";
 

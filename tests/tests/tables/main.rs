@@ -13,7 +13,7 @@ mod files;
 mod formats;
 mod full_disk;
 #[expect(dead_code, reason = "the tests in virtual time use the rest")]
-#[path = "../../logic/tests/logic/tables/journal.rs"]
+#[path = "../../quick/tests/guarantees/saved_state/journal.rs"]
 mod journal;
 mod lock_model;
 mod named_file;

@@ -97,7 +97,7 @@ impl Member {
 /// open.
 // promise: node.crash: With gossip, all nodes of the cluster learn of a crashed node within about 20 s.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn crash_of_one_of_eight_is_seen_by_all_others() {
     let mut members = Member::cluster(8).await;
     let victim = members.pop().unwrap();
@@ -119,7 +119,7 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
 
 /// Goal: if only datagrams are lost, a member that has a session with the peer does not declare the peer down.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn member_that_is_heard_by_a_session_answers_by_that() {
     let mut members = Member::cluster(2).await;
     let b = members.pop().unwrap();
@@ -134,7 +134,7 @@ async fn member_that_is_heard_by_a_session_answers_by_that() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn restart_supersedes_the_previous_incarnation() {
     let mut members = Member::cluster(4).await;
     let seeds = [members[0].node.address.clone()];
@@ -168,7 +168,7 @@ async fn restart_supersedes_the_previous_incarnation() {
 /// Sequence: a member of the cluster gossips that a later incarnation of another node is up, or has left, although that
 /// incarnation never existed.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
     let mut members = Member::cluster(2).await;
     let b = members.pop().unwrap();
@@ -203,7 +203,7 @@ async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn shutdown_is_a_leave_and_no_crash() {
     let mut members = Member::cluster(5).await;
     let leaver = members.pop().unwrap();
@@ -217,7 +217,7 @@ async fn shutdown_is_a_leave_and_no_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn driver_that_is_dropped_is_followed_by_another() {
     let mut members = Member::cluster(3).await;
     let member = members.pop().unwrap();
@@ -229,7 +229,7 @@ async fn driver_that_is_dropped_is_followed_by_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn garbage_datagrams_are_counted_and_change_nothing() {
     let members = Member::cluster(2).await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -243,7 +243,7 @@ async fn garbage_datagrams_are_counted_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn other_cookie_is_not_heard() {
     let members = Member::cluster(2).await;
     let stranger = Node::start(&Net::Tcp, "stranger").await;

@@ -62,7 +62,7 @@ async fn bytes_arrive_in_order_both_ways() {
 
 /// Goal: large amounts of data go both ways at once, on separate tasks, and all of it arrives.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn both_ways_at_once_everything_arrives() {
     for case in cases() {
         let (one, other) = connected(&case).await;
@@ -88,7 +88,7 @@ async fn both_ways_at_once_everything_arrives() {
 
 /// Goal: a writer blocks if the other end does not read, and continues once it does.
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn writer_waits_for_a_reader_that_is_behind() {
     const BYTES: usize = 32 << 20;
     for case in cases() {
@@ -250,7 +250,7 @@ async fn stalled_handshakes_keep_nobody_out() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn nobody_listening_is_unreachable() {
     for case in cases() {
         let listener = case.pipe.listen(&case.address).await.unwrap();

@@ -57,7 +57,7 @@ fn a_value_up_to_the_whole_bound_is_kept() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn what_is_read_again_and_again_outlives_what_is_read_once() {
     let mut state = bounded(Limit::Entries(1000));
     for key in 0..100_000 {
@@ -72,7 +72,7 @@ fn what_is_read_again_and_again_outlives_what_is_read_once() {
 
 /// Goal: the policy never holds more than its capacity, and knows what it holds.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_policy_agrees_with_a_plain_account_of_it() {
     let steps = if cfg!(starlings_long) { 20_000 } else { 2_000 };
     let mut policy = Policy::new(1000);

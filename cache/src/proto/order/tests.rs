@@ -50,7 +50,7 @@ fn random(seed: &mut u64) -> u64 {
 
 /// Goal: whatever changes while the keys are sorted, the order is that of a sorted map.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 fn what_changes_meanwhile_is_in_the_order() {
     let seeds = if cfg!(starlings_long) { 20 } else { 3 };
     for seed in 0..seeds {
@@ -83,7 +83,7 @@ fn what_changes_meanwhile_is_in_the_order() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn ranges_are_those_of_a_sorted_map() {
     let mut both = Both::new(5000);
     both.0.table().keep_order();

@@ -305,7 +305,7 @@ fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn nodes_that_are_connected_at_all_end_up_connected_each_with_each_with_many_seeds() {
     simulate_joins(400);
 }
@@ -352,7 +352,7 @@ fn a_session_that_breaks_at_once_is_made_again() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_session_that_breaks_at_once_is_made_again_with_many_seeds() {
     simulate_early_breaks(300);
 }
@@ -383,7 +383,7 @@ fn nodes_that_were_connected_before_a_partition_reconnect_after_it() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn nodes_that_were_connected_before_a_partition_reconnect_after_it_with_many_seeds() {
     simulate_partitions(300);
 }
@@ -416,7 +416,7 @@ fn simulate_partitions(seeds: u64) {
 /// Goal: whatever faults hit sessions, servers and nodes, the mesh is complete again once the faults stop. Nodes that the
 /// program disconnected stay disconnected.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_mesh_heals_except_for_nodes_that_were_disconnected_explicitly() {
     let mut parted = 0;
     for seed in 0..400 {

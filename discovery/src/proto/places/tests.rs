@@ -124,7 +124,7 @@ fn all_who_are_there_are_found() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn all_who_are_there_are_found_with_many_seeds() {
     simulate(99);
 }

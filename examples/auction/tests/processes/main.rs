@@ -7,8 +7,6 @@
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/browser.rs"]
 mod browser;
-#[path = "../../../../tests/tests/observer/http.rs"]
-mod http;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/programs.rs"]
 mod programs;
@@ -25,5 +23,7 @@ mod page;
 mod requests;
 mod tab;
 
-use programs::{has, until};
+use programs::has;
+use starlings_fixtures::http;
+use starlings_fixtures::polling::until;
 use starlings_fixtures::{DEADLINE, free_address};

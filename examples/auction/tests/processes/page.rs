@@ -12,7 +12,7 @@ use crate::tab::{Tab, all_show, side_by_side};
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 const NAMES: [&str; 3] = ["Ada", "Bob", "Cleo"];
 
-/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test -p auction two_tabs -- --ignored`.
+/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --workspace --test processes two_tabs -- --ignored`.
 #[test]
 fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_killed() {
     let Some(browser) = Browser::open("about:blank") else { return };

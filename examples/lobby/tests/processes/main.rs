@@ -7,8 +7,6 @@
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/browser.rs"]
 mod browser;
-#[path = "../../../../tests/tests/observer/http.rs"]
-mod http;
 #[path = "../../src/local.rs"]
 mod local;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
@@ -24,4 +22,6 @@ mod launcher;
 mod page;
 mod requests;
 
-use programs::{has, until};
+use programs::has;
+use starlings_fixtures::http;
+use starlings_fixtures::polling::until;

@@ -114,7 +114,7 @@ async fn reject(_job: Job, _body: String) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn dead_jobs_make_room_for_new_ones() -> Fallible {
     let node = Node::builder("a@h").start().await?;
     let worker = Worker::of(QUEUE).job(reject).into_child();

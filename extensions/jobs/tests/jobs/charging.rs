@@ -12,8 +12,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, advance, sleep};
 
 use crate::common::Task::Sleep;
-use crate::common::{Cluster, DAY, Log, QUEUE, eventually, simulate, work};
-use crate::failover::isolate;
+use crate::common::{Cluster, DAY, Log, QUEUE, eventually, isolate, simulate, work};
 
 #[remote(name = "test.mail")]
 async fn mail(_job: Job, node: &Node) -> Result<(), String> {
@@ -40,7 +39,7 @@ fn an_idle_worker_that_fails_fast_does_not_get_every_retry() {
 /// The second job's timeout runs out on the dispatcher before the lease does.
 // promise: job.late: An attempt whose worker was cut off continues and counts, unless another attempt has begun.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_worker_that_returns_after_its_lease_keeps_its_successes_and_its_running_jobs() {
     for has_failover in [false, true] {
         simulate(async |world| {
@@ -65,7 +64,7 @@ fn a_worker_that_returns_after_its_lease_keeps_its_successes_and_its_running_job
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_returning_worker_does_not_exceed_the_limit() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).limit(1)).await?;
@@ -94,7 +93,7 @@ async fn poison(_job: Job, node: &Node) {
 /// See sidekiq/sidekiq#4069.
 // promise: job.suspect: Of the jobs that run on a node which one of them keeps killing, only that one is charged.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_job_that_kills_its_node_dies_alone_even_beside_another_queue() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -169,7 +168,7 @@ fn an_error_during_a_shutdown_is_no_failure() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_job_with_a_limit_of_one_failure_stays_dead_after_its_worker_was_lost() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -196,7 +195,7 @@ async fn finishes(job: Job, node: &Node) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn an_error_of_an_attempt_that_was_given_up_is_no_failure() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

@@ -8,7 +8,7 @@ use crate::common::{Cluster, DAY, most_at_once, simulate};
 
 // promise: job.coalesce: Jobs with one `coalesce` key do not overlap unless a worker is lost, and the latest one runs last.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_latest_job_of_a_key_starts_after_the_running_one_even_across_a_failover() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

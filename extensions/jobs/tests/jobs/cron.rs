@@ -27,7 +27,7 @@ async fn sleep_until(cluster: &Cluster, second: u64) {
 // promise: job.cron: Runs of a cron job do not overlap, no instant is run twice apart from retries, and missed
 // occurrences are coalesced into one run.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -50,7 +50,7 @@ fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
 /// See riverqueue/river#1035 and dapr/dapr#4500.
 // promise: job.cron
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn one_run_makes_up_for_an_outage_of_the_cluster() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -117,7 +117,7 @@ fn a_clock_that_goes_back_repeats_no_occurrence() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn declaring_a_job_again_repairs_the_due_time_from_a_wrong_clock() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -188,7 +188,7 @@ async fn digest(job: Job, node: &Node) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_run_that_a_new_schedule_drops_does_not_leave_its_number_to_the_next() {
     simulate(async |world| {
         let cluster = Cluster::small(&world).await?;

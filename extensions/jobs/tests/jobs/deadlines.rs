@@ -155,7 +155,7 @@ fn a_deadline_between_two_microseconds_is_met_although_the_clocks_differ() {
 // was replaced cannot set or cancel a reminder, unless it has called `remove_saved`. It receives none later than 2 s
 // after it was replaced, unless it has set a longer `max_staleness`.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_reminder() {
     simulate(async |world| {
         let log = Log::default();
@@ -179,7 +179,7 @@ fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_remin
 /// Sequence: the keys return to their old instances before those can learn from the Raft leader that they were replaced.
 // promise: reminder.owner
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
     simulate(async |world| {
         let [a, b, c] = start(&world, &Log::default()).await?;
@@ -201,7 +201,7 @@ fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly() {
     simulate(async |world| {
         let log = Log::default();
@@ -226,7 +226,7 @@ fn a_cancellation_does_not_overtake_an_earlier_persist() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_cancellation_does_not_overtake_an_earlier_save_that_is_not_awaited() {
     cancel_after_a_write(false);
 }

@@ -196,7 +196,7 @@ impl Shop {
 // promise: reminder.order: An actor gets its reminders one at a time, by due time, and occupies one slot. A reminder
 // whose handler has failed does not hold up later ones.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_actor() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -218,7 +218,7 @@ fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_act
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_has_a_timeout() {
     for timeout in [None, Some(secs(5))] {
         simulate(async |world| {
@@ -240,7 +240,7 @@ fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_h
 // promise: reminder.order
 // promise: reminder.failure
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -260,7 +260,7 @@ fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
 
 // promise: reminder.order
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_reminder_that_a_crash_has_interrupted_still_comes_before_the_next() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -277,7 +277,7 @@ fn a_reminder_that_a_crash_has_interrupted_still_comes_before_the_next() {
 // promise: reminder.failure: A failing `init`, a move or a lost node postpones a reminder, and is not its failure. The
 // loss of its worker is a failure from the second time in a row.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn only_the_repeated_loss_of_its_worker_counts_against_a_reminder() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -331,7 +331,7 @@ fn a_reminder_that_waits_for_its_turn_can_be_cancelled_replaced_and_paused() {
 
 // promise: reminder.periodic: A periodic reminder never becomes dead, and its missed occurrences are merged into one.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_periodic_reminder_keeps_its_times_and_its_id_and_merges_missed_occurrences() {
     simulate(async |world| {
         let shop = Shop::on(&world, FEW_VOTERS, None).await?;
@@ -353,7 +353,7 @@ fn a_periodic_reminder_keeps_its_times_and_its_id_and_merges_missed_occurrences(
 
 // promise: reminder.periodic
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_periodic_reminder_whose_handler_always_fails_comes_at_each_occurrence() {
     simulate(async |world| {
         let shop = Shop::on(&world, FEW_VOTERS, None).await?;
@@ -370,7 +370,7 @@ fn a_periodic_reminder_whose_handler_always_fails_comes_at_each_occurrence() {
 /// Each actor gets several reminders, so that some come from its own node and some from another.
 // promise: reminder.order
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -403,7 +403,7 @@ fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
 // promise: reminder.order
 // promise: reminder.failure
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_was_shut_down() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -430,7 +430,7 @@ fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_w
 
 /// Sequence: the reminders have had many attempts, and a node is killed while its worker delivers some of them.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_attempts() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -455,7 +455,7 @@ fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_atte
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -472,7 +472,7 @@ fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
 
 // promise: reminder.periodic
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_periodic_reminder_whose_attempts_time_out_keeps_its_period() {
     simulate(async |world| {
         let shop = Shop::on(&world, FEW_VOTERS, None).await?;
@@ -486,7 +486,7 @@ fn a_periodic_reminder_whose_attempts_time_out_keeps_its_period() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -501,7 +501,7 @@ fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
     simulate(async |world| {
         let shop = Shop::on(&world, FEW_VOTERS, None).await?;

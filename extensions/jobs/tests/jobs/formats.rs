@@ -36,7 +36,7 @@ impl Cart {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn format_1_is_read() -> Fallible {
     let folder = tempfile::tempdir()?;
     let tables = TablesConfig::voters(["shop@localhost"]).stored_in(folder.path().join("tables"));

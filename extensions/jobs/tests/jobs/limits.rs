@@ -10,7 +10,7 @@ use crate::common::{Cluster, DAY, QUEUE, most_at_once, simulate};
 // promise: job.limits: A queue's `limit` and `rate` hold in the whole cluster, also through a failover. Attempts whose
 // lease has ended do not count.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_limit_and_the_slots_hold_through_a_failover() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).limit(5)).await?;
@@ -32,7 +32,7 @@ fn the_limit_and_the_slots_hold_through_a_failover() {
 
 // promise: job.limits
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_rate_holds_through_a_failover() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).rate(10, secs(10))).await?;
@@ -54,7 +54,7 @@ fn the_rate_holds_through_a_failover() {
 
 /// See oban-bg/oban#750.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_rate_limit_stalls_neither_at_midnight_nor_after_a_jump_of_the_clock() {
     simulate(async |world| {
         let midnight = world.now() + DAY;

@@ -139,7 +139,7 @@ fn free_slots_of_other_workers_are_filled_first() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn prefetching_wastes_no_tokens_of_a_rate_limit() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).rate(20, secs(3600))).await?;

@@ -28,7 +28,7 @@ async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
@@ -49,7 +49,7 @@ fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_job_that_gives_up_is_dead_and_a_cron_job_comes_again() {
     simulate(async |world| {
         let cluster = Cluster::small(&world).await?;
@@ -152,7 +152,7 @@ async fn encode_part(job: Job, #[local] gate: Gate) {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallible {
     let (gate, node) = Gate::start(Worker::of(QUEUE).job(encode).slots(4)).await?;
     let jobs = [(); 4].map(|()| node.queue(QUEUE).add(encode, false));
@@ -163,7 +163,7 @@ async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallib
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn an_attempt_that_has_timed_out_lasts_until_its_blocking_work_returns() -> Fallible {
     let (gate, node) =
         Gate::start(Worker::of(QUEUE).job(encode).job(encode_part).job(compute)).await?;

@@ -13,7 +13,7 @@ mod programs;
 #[expect(dead_code, reason = "these tests need only single servers")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
-#[path = "../../../../tests/logic/tests/logic/runner/shop.rs"]
+#[path = "../../../../tests/quick/tests/guarantees/runner/shop.rs"]
 mod shop;
 mod site;
 mod storeless;

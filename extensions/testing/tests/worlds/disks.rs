@@ -23,7 +23,7 @@ async fn counter(node: &Node) -> Fallible<Table<u8, u64>> {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_a_loss_of_power_during_a_later_write() {
     World::seeds(if cfg!(starlings_long) { 10 } else { 3 }).run(async |world| {
         let [mut node] = world.start(["a"], alone).await?;

@@ -34,7 +34,7 @@ fn in_memory(network: &MemoryNetwork, name: &str) -> NodeBuilder {
 
 /// The clock of the first node stands still, and its only thread is blocked, while the second node connects.
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
     let network = MemoryNetwork::default();
     let paused = in_memory(&network, "paused").tables(["paused@test"]).start().await.unwrap();
@@ -50,7 +50,7 @@ async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn a_node_with_tables_stays_connected_to_one_without_over_tcp() {
     let builder = |name| {
         let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
@@ -69,7 +69,7 @@ async fn a_node_with_tables_stays_connected_to_one_without_over_tcp() {
 
 /// The session hears its peer in real time, so it must not measure the peer's silence by the paused clock.
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn messages_are_delivered_when_the_clock_is_far_ahead_of_the_heartbeats() {
     let network = MemoryNetwork::default();
     let a = in_memory(&network, "a").start().await.unwrap();
@@ -97,7 +97,7 @@ async fn nodes_without_own_threads_share_tables_and_notice_silence_by_the_paused
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn a_strong_name_outlasts_a_jump_of_the_clock_if_the_voters_have_their_own_threads() {
     let network = MemoryNetwork::default();
     let builder = |name| in_memory(&network, name).tables(["a@test", "b@test"]);

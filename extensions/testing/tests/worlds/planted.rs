@@ -54,7 +54,7 @@ fn assert_found(expected: &str, test: impl AsyncFn(World, bool) -> Fallible<()>)
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn an_acknowledgement_before_the_sync_is_found() {
     assert_found("an acknowledged count was lost", async |world, has_bug| {
         let [node] = world.start(["a"], counting).await?;
@@ -78,7 +78,7 @@ fn an_acknowledgement_before_the_sync_is_found() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_lost_update_is_found() {
     assert_found("an update was lost", async |world, has_bug| {
         let [home] = world.start(["a"], counting).await?;
@@ -107,7 +107,7 @@ fn a_lost_update_is_found() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_write_without_a_fencing_token_is_found() {
     assert_found("a former holder wrote last", async |world, has_bug| {
         let voter = async |builder: NodeBuilder| -> Fallible<Node> {

@@ -97,7 +97,7 @@ async fn call_from_another_node(configure: fn(NodeBuilder) -> NodeBuilder) {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn another_node_can_call_monitor_and_kill_a_probe() {
     call_from_another_node(|builder| builder).await;
 }

@@ -68,7 +68,7 @@ fn digests() -> Vec<u64> {
 const CHILD: &str = "STARLINGS_TESTING_CHILD";
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 fn seeds_repeat_on_parallel_threads_and_in_another_process() {
     if std::env::var_os(CHILD).is_some() {
         return println!("{:?}", digests());

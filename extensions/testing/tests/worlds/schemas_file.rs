@@ -159,7 +159,7 @@ fn check(path: &Path, variable: &str) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn check_fails_until_the_environment_accepts_the_changes() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("schemas.lock");

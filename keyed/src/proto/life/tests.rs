@@ -432,7 +432,7 @@ fn every_order_of_events_keeps_the_invariants() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn every_order_of_events_keeps_the_invariants_in_long_runs() {
     explore(&[], 7);
 }
@@ -444,7 +444,7 @@ fn every_order_of_events_during_a_succession_keeps_the_invariants() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn every_order_of_events_during_a_succession_keeps_the_invariants_in_long_runs() {
     explore_succession(6);
 }

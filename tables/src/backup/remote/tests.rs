@@ -30,7 +30,7 @@ fn exports_are_limited_and_each_asker_has_one() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_fetched_backup_equals_a_local_one() {
     let folder = tempfile::tempdir().unwrap();
     let [fetched, local] = ["fetched", "local"].map(|name| folder.path().join(name));

@@ -115,7 +115,7 @@ fn save_until_done(file: &File, due: &DueSave) {
 /// Method: each sync of a first checkpoint, a record, a background checkpoint and a compaction fails in turn.
 // promise: table.stored
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn no_failed_sync_loses_an_acknowledged_save() {
     let (few, many) = few_and_many(2, 6);
     let before = Disk::with_saved(&many, Vec::new());

@@ -111,7 +111,7 @@ async fn records_from_before_a_checkpoint_are_ignored() {
 }
 
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn a_full_log_and_a_snapshot_lead_to_checkpoints() {
     let mut fixture = Fixture::new().await;
     let terms = [u64::MAX; 10_000];

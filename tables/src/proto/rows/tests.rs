@@ -9,7 +9,7 @@ fn change(rows: &mut Rows, index: u64, random: &mut Random) {
 
 /// Goal: validating a range read gives the same result as comparing all keys and versions in the range.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_read_holds_exactly_if_its_rows_are_the_same() {
     let mut random = Random(1);
     let mut held = 0;

@@ -103,7 +103,7 @@ fn a_strict_gate_never_lets_a_late_message_pass() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_strict_gate_never_lets_a_late_message_pass_in_long_schedules() {
     try_all_schedules(9);
 }

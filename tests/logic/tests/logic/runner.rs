@@ -2,6 +2,4 @@
 
 mod manifests;
 mod settings;
-mod shop;
-mod simulated;
 mod storeless;

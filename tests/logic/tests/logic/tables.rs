@@ -1,30 +1,18 @@
-//! Tables, locks, strong names and saved state.
+//! The tables: their rows, voters and restarts.
 
-mod actor_transactions;
 mod alone;
 mod bad_input;
-mod bursts;
 mod busy_rows;
 mod clearing;
-mod disks;
 mod guests;
 mod indexes;
-mod journal;
-mod ledger;
-mod locks;
 mod members;
-mod persist;
 mod prefixes;
 mod restarts;
 mod row_operations;
 mod saved;
-mod saved_states;
 mod slow_disks;
-mod strong;
-mod takeover;
-mod three;
 mod values;
 mod voters;
 mod watches;
 mod working;
-mod writer;

@@ -120,7 +120,7 @@ fn run(seed: u64, ordered: bool) -> (u64, u64) {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn sessions_keep_their_rules_under_faults() {
     let seeds = if cfg!(starlings_long) { 20 } else { 5 };
     let seen: u64 = (0..seeds).map(|seed| run(seed, true).1).sum();
@@ -128,7 +128,7 @@ fn sessions_keep_their_rules_under_faults() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_seed_decides_the_run() {
     for ordered in [true, false] {
         assert_eq!(run(7, ordered), run(7, ordered));

@@ -227,20 +227,20 @@ fn cache_with_two_seeds() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn cache() {
     swarm("cache", |seed| run("cache", seed, NetworkConditions::sessions));
 }
 
 // promise: cache.converge
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn cache_lossy() {
     swarm("cache_lossy", |seed| run("cache_lossy", seed, NetworkConditions::lossy));
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn cache_repeats_itself() {
     for conditions in [NetworkConditions::sessions, NetworkConditions::lossy] {
         assert_repeats(|seed| run("cache", seed, conditions));

@@ -26,7 +26,7 @@ fn secs(seconds: u64) -> Duration {
 /// Method: a swarm test on 3 to 12 hosts, in which every tenth seed runs twice. The faults are lost, duplicated, replayed
 /// and garbage datagrams, partitions, one-way cuts, crashes, restarts, leaves, starvation and flapping.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn membership_keeps_its_promises_under_faults() {
     let seeds = seeds(40);
     let mut steps = 0;
@@ -71,7 +71,7 @@ fn swarm(seed: u64, hosts_max: usize) -> (u64, u64) {
 /// heals 11 s later, before that whole side has declared host 6 down. Host 0 therefore receives the refutation, marks
 /// host 6 as up, and must declare it down again.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn refutation_that_outlives_its_member_costs_one_more_verdict() {
     swarm(1075, 12);
 }
@@ -80,7 +80,7 @@ fn refutation_that_outlives_its_member_costs_one_more_verdict() {
 /// Method: 40 hosts are split for two minutes, so that each half declares the other down. The only seed node has crashed
 /// before the split.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn halves_of_a_healed_partition_find_each_other() {
     for seed in seeds(3) {
         let mut net = Net::cluster(seed, 40, Config::default());
@@ -107,7 +107,7 @@ fn halves_of_a_healed_partition_find_each_other() {
 /// Goal: a seed node heals a partition that lasts longer than down members are remembered.
 /// Method: down members are remembered for 60 s, and the partition lasts 200 s. Hosts 0 and 1 are the seed nodes.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
     let mut config = Config::default();
     config.down_memory = secs(60);
@@ -129,7 +129,7 @@ fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
 /// Goal: a host stays a member if only one other host can reach it, and also if only one other host cannot.
 /// Method: first cut all paths of host 0 except those to host 1, and then cut only those to host 1.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn one_friend_is_enough_and_one_accuser_is_not() {
     let mut net = Net::cluster(1, 10, Config::default());
     for other in 2..10 {
@@ -147,7 +147,7 @@ fn one_friend_is_enough_and_one_accuser_is_not() {
 /// until then it is their only accuser. After that, it behaves like any side of a partition.
 /// Method: host 0 of 10 is isolated. The others declare it down, and readmit it after the network heals.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn member_that_is_cut_off_judges_nobody_until_it_has_asked_all() {
     for seed in seeds(5) {
         for (span, verdicts) in [(40, 9), (300, 18)] {
@@ -220,7 +220,7 @@ fn leave_is_seen_by_all_and_nobody_is_accused() {
 
 /// Goal: hosts that all start at the same moment with three seed nodes soon know each other.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn hundred_that_start_at_once_find_each_other() {
     let mut net = Net::new(1, 100, Config::default());
     (0..100).for_each(|host| net.start(host, &[0, 1, 2]));

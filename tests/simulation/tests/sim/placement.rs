@@ -196,7 +196,7 @@ fn a_shard_that_comes_back_waits_for_its_values() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn placement_repeats_itself() {
     let label = "placement_repeats_itself";
     assert_repeats(|seed| Trace::of(&run::<Standbys>(label, seed, Faults::Losses).world));

@@ -122,7 +122,7 @@ impl Users<Node> for MixedClaims {
 
 /// Goal: nodes agree although the two rules for conflicts give no single order of the claims.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn registry_with_mixed_claims() {
     swarm("registry_with_mixed_claims", |seed| {
         let mut random = Random::new(seed);
@@ -149,20 +149,20 @@ fn registry_with_two_seeds() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn registry() {
     swarm("registry", |seed| run("registry", seed, NetworkConditions::sessions));
 }
 
 // promise: group.agree
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn registry_lossy() {
     swarm("registry_lossy", |seed| run("registry_lossy", seed, NetworkConditions::careless));
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn registry_repeats_itself() {
     for conditions in [NetworkConditions::sessions, NetworkConditions::careless] {
         assert_repeats(|seed| run("registry", seed, conditions));

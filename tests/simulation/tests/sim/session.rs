@@ -34,7 +34,7 @@ struct Run {
 // promise: message.once
 // promise: node.events
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn sessions_keep_their_promises_under_faults_and_recover() {
     let seeds = seeds(1000);
     let runs = run_all(&seeds, |seed| run(seed, false));

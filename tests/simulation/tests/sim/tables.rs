@@ -30,7 +30,7 @@ fn tables_keep_their_promises_with_one_seed() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn tables_keep_their_promises_under_faults() {
     let seeds = seeds(200);
     let runs = run_all(&seeds, run);

@@ -89,7 +89,7 @@ fn who_was_refused_is_known_until_there_is_room() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn only_so_many_and_so_much_are_begun_at_once() {
     let mut outgoing = Outgoing::default();
     let mut incoming = Incoming::default();

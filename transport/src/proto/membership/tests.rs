@@ -305,7 +305,7 @@ fn late_member_puts_off_its_verdicts() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn random_bytes_are_never_taken() {
     let mut random = super::random::Random::new(3);
     let mut member = Member::knowing(&["a"]);

@@ -114,7 +114,7 @@ const PIECE_TIME: Duration = Duration::from_millis(4);
 /// Goal: a message that takes many times the silent period does not make its sender look dead.
 /// Method: virtual time; all connections share a relay that carries one piece of 64 KiB every 4 ms.
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn long_message_delays_no_heartbeats() {
     let net = Net::memory();
     let start = async |name| {

@@ -111,7 +111,7 @@ async fn messages_of_one_sender_keep_their_order_whatever_their_size(net: Net) {
 
 // promise: message.long
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
     // Build the message before the session exists, because that takes seconds on the only thread, which also keeps the
     // session alive.
@@ -132,7 +132,7 @@ async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
 
 /// Goal: small messages are delivered while a long one is being decoded, even on a node with one thread.
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn small_messages_come_while_a_long_one_is_decoded() {
     let (a, b) = pair(&Net::Tcp, [1, 1]).await;
     let long = [TAKES_LONG, &vec![0; 8 << 20]].concat();

@@ -79,7 +79,7 @@ async fn a_condition_that_already_holds_leaves_nothing_to_wake() {
 
 /// The bound grows with the elapsed time, so a slow machine cannot fail the test.
 #[tokio::test]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn an_expensive_condition_is_not_checked_after_every_change() {
     let node = node();
     let waiters = node.state_waiters();

@@ -54,7 +54,7 @@ impl Cluster {
 
 /// Goal: in every order of the nodes' rounds, the larger side never waits, and the other never takes a state over.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn only_the_larger_side_of_a_partition_continues() {
     const ORDERS: [[usize; 3]; 6] =
         [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];

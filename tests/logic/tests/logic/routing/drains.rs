@@ -10,7 +10,7 @@ use super::worker::{Setup, Worker, WorkerMethods as _};
 // promise: keyed.drain: The singletons and keyed actors of a draining node keep accepting messages until they have been
 // handed over, so they can depend on each other in any order.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn casts_to_a_singleton_are_handled_in_order_while_its_node_drains() {
     for uses_ref in [true, false] {
         simulate_races(async |world| {

@@ -82,7 +82,7 @@ async fn start_voter_and_guests(world: &World) -> [Node; 3] {
 
 // promise: keyed.keep
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn hosts_without_a_replica_record_kept_keys_and_start_them_after_a_restart_of_all_nodes() {
     simulate(async |world| {
         let [_, g, h] = start_voter_and_guests(&world).await;
@@ -104,7 +104,7 @@ fn hosts_without_a_replica_record_kept_keys_and_start_them_after_a_restart_of_al
 
 /// Only the cache of `h` has the keys from before the restart of `g`.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn released_keys_do_not_return_with_a_host_without_a_replica_that_was_cut_off() {
     simulate(async |world| {
         let [a, g, h] = start_voter_and_guests(&world).await;
@@ -132,7 +132,7 @@ async fn record_count(node: &Node) -> u64 {
 
 /// The first host has one write in flight and the others queued when it is paused.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_paused_host_does_not_undo_the_releases_of_the_next_host_whose_records_are_later_removed() {
     simulate(async |world| {
         let [a, g, h] = start_voter_and_guests(&world).await;
@@ -164,7 +164,7 @@ fn a_paused_host_does_not_undo_the_releases_of_the_next_host_whose_records_are_l
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
     simulate(async |world| {
         let [a, g, h] = start_voter_and_guests(&world).await;
@@ -181,7 +181,7 @@ fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_release_right_after_a_restart_of_all_nodes_follows_a_keep_whose_clock_was_ahead() {
     simulate(async |world| {
         let [_, g, _] = start_voter_and_guests(&world).await;
@@ -246,7 +246,7 @@ fn a_node_that_keeps_reconnecting_does_not_prevent_a_host_without_a_replica_from
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_release_is_recorded_once_the_tables_have_recovered_from_a_full_restart() {
     simulate(async |world| {
         let [a, b, _] = voters_with_kept_keys(&world).await;
@@ -264,7 +264,7 @@ fn a_release_is_recorded_once_the_tables_have_recovered_from_a_full_restart() {
 
 /// Only the cache of `c` has the keys from before the restart of `a` and `b`.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn released_keys_do_not_return_with_a_node_that_was_cut_off() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;
@@ -335,7 +335,7 @@ fn kept_keys_run_on_a_second_host_that_has_its_own_tables() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
     simulate(async |world| {
         let [a, b, c] = start_voters(&world, ["a", "b", "c"]).await;
@@ -353,7 +353,7 @@ fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
     simulate(async |world| {
         let [a, b, c, first, next] = start_voters(&world, ["a", "b", "c", "first", "next"]).await;
@@ -376,7 +376,7 @@ fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep() {
     simulate(async |world| {
         let [a, b, c, cut_off, other] = start_voters(&world, ["a", "b", "c", "cut", "other"]).await;
@@ -400,7 +400,7 @@ fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep
 
 /// The tombstones reach the other side only after it has recorded the `keep`.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;
@@ -421,7 +421,7 @@ fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other(
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_release_on_the_minority_side_of_a_partition_undoes_an_earlier_repeated_keep() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;

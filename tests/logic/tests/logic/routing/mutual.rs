@@ -43,7 +43,7 @@ async fn call_from_tasks(
 
 // promise: keyed.move
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn keys_that_call_each_other_from_tasks_stop_without_a_delay() {
     for how in ["evacuate", "passivate", "shut down"] {
         simulate_races(async |world| {
@@ -66,7 +66,7 @@ fn keys_that_call_each_other_from_tasks_stop_without_a_delay() {
 
 // promise: keyed.drain
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn singletons_that_call_each_other_from_tasks_move_without_a_delay() {
     simulate_races(async |world| {
         let ([a, b, c], setup) = (start(&world, ["a", "b", "c"]).await, Setup::default());

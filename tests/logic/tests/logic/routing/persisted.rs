@@ -190,7 +190,7 @@ impl Register {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
     for is_behind_guard in [false, true] {
         simulate(async |world| {

@@ -27,7 +27,7 @@ async fn all_works_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second tier"]
+#[ignore = "real time"]
 async fn tables_need_no_configuration() {
     all_works_at_once().await;
 }
@@ -100,7 +100,7 @@ async fn a_transaction_sees_its_own_writes_and_leaves_none_if_it_gives_up() {
 /// Goal: such a loop reads each of its rows once, and no others. So a write after those rows does not conflict, but a
 /// write among them does.
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn a_loop_that_takes_the_first_row_has_read_those_rows_alone() {
     for (written, runs_wanted) in [(19_999, 1), (9001, 2)] {
         let node = alone().await;

@@ -10,7 +10,7 @@ use starlings_fixtures::world::{start_tables, three_voters};
 use starlings_fixtures::{DEADLINE, Idle, alone, assert_fails, paused, reconnect, simulate};
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
     simulate(async |world| {
         let [_, node, other] = three_voters(&world).await;

@@ -15,7 +15,7 @@ const DELAY: Duration = Duration::from_millis(5);
 // promise: table.turns: Transactions that read and write the same row take turns, on one node and between nodes, so
 // none of them starves.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn transactions_on_one_row_take_turns_between_tasks_and_nodes() {
     simulate(async |world| {
         let nodes = three_voters(&world).await;

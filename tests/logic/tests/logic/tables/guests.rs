@@ -127,7 +127,7 @@ fn an_actor_on_a_guest_exits_when_its_state_is_removed_from_outside() {
 
 // promise: table.guest
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
     let default = if cfg!(starlings_long) { 100 } else { 18 };
     let count = std::env::var("STARLINGS_NODES").map_or(default, |it| it.parse().unwrap());
@@ -197,7 +197,7 @@ fn a_save_on_a_guest_outlasts_stalled_disks() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_guest_that_hosts_kept_keys_writes_nothing_while_it_is_idle() {
     simulate(async |world| {
         let [leader, guest, _] = with_guests(&world).await;

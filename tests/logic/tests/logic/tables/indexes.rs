@@ -19,7 +19,7 @@ async fn by_last_digit(node: &Node) -> Index<i64, u64, i64> {
 // promise: table.index: Once an index is built, it agrees with its table in every snapshot. A node that has not
 // declared the index cannot write to the table.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn an_index_that_is_built_under_writes_has_each_row_once() {
     simulate(async |world| {
         let [a, b, c] = three_voters(&world).await;
@@ -185,7 +185,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
 /// Sequence: the leader rewrites the rows in key order, so each of the builder's batches contains a row that is about to
 /// change.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
     simulate(async |world| {
         const ROWS: u64 = 5000;

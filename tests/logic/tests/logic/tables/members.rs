@@ -49,7 +49,7 @@ fn a_rolling_restart_of_three_memories_loses_nothing() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_node_off_the_list_has_a_replica_and_no_vote() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;
@@ -141,7 +141,7 @@ fn a_quorum_halts_and_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_reform_of_a_replica_that_is_cut_off_from_all_voters_halts_none_of_them() {
     simulate(async |world| {
         let voters = three_voters(&world).await;
@@ -225,7 +225,7 @@ fn a_halted_voter_is_not_reformed_beside_a_survivor_of_the_later_group() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_superseded_quorum_stays_halted_across_restarts_until_it_is_reformed() {
     simulate(async |world| {
         let nodes = with_halted_voters(&world).await;
@@ -268,7 +268,7 @@ fn a_reform_does_not_reuse_the_versions_of_lost_writes() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;

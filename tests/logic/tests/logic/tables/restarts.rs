@@ -107,7 +107,7 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
 
 /// Method: use many seeds, because the end of a session overtakes the hello that announces the departure only in some.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
     World::seeds(if cfg!(starlings_long) { 50 } else { 10 }).allow_nondeterminism().run(
         async |world| {

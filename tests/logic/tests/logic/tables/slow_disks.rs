@@ -14,7 +14,7 @@ const fn ms(count: u64) -> Duration {
 
 /// Goal: the leader does not hand over whenever one of its saves happens to be the slowest.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn equally_erratic_disks_change_no_leader_and_cost_nobody_a_lock() {
     simulate(async |world| {
         let nodes = three_voters_with(&world, TablesConfig::voters(LIST).stored_in("tables")).await;

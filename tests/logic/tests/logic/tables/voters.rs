@@ -44,7 +44,7 @@ async fn with_dead_voter(world: &World, old: TablesConfig, new: TablesConfig) ->
 // promise: table.voters: `set_voters` loses no acknowledged write and no lock, and a node that restarts with a replaced list does
 // not undo it.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_dead_voter_is_replaced_without_an_outage() {
     simulate(async |world| {
         let [a, b, _, d] = with_dead_voter(&world, on_disk(&LIST), on_disk(&NEW_LIST)).await;
@@ -66,7 +66,7 @@ fn a_dead_voter_is_replaced_without_an_outage() {
 
 /// Method: a node that is not a voter writes all the time. The clock is virtual, so a slow machine lengthens no pause.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn writes_pause_only_for_an_election_while_all_voters_are_killed_and_replaced() {
     simulate(async |world| {
         let mut voters = three_voters_with(&world, on_disk(&LIST)).await;
@@ -122,7 +122,7 @@ fn a_dead_voter_in_memory_is_replaced() {
 
 /// Sequence: all voters are replaced at once, and all nodes, which have only the first list, then restart.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_old_list_does_not_undo_a_change_even_if_its_nodes_are_back() {
     simulate(async |world| {
         let [leader, ..] = three_voters_with(&world, on_disk(&LIST)).await;
@@ -167,7 +167,7 @@ fn a_new_list_takes_effect_through_restarts_after_a_call() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn one_voter_grows_to_three_and_writes_pause_only_for_the_handover() {
     simulate(async |world| {
         let a = start_tables(&world, "a", on_disk(&["a@h"])).await;
@@ -240,7 +240,7 @@ fn a_bad_change_is_refused_with_its_cause() {
 
 /// Method: the disk of the new voter is so slow that it stays behind.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_second_change_is_refused_until_the_first_has_lost_a_node() {
     simulate(async |world| {
         let [a, b, _, d] = with_dead_voter(&world, on_disk(&LIST), on_disk(&LIST)).await;

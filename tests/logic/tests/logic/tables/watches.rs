@@ -92,7 +92,7 @@ fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
 
 // promise: table.watch
 #[tokio::test(start_paused = true)]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 async fn a_watcher_that_lags_is_told_and_begins_again() {
     let node = alone().await;
     let table = numbers(&node).await;

@@ -36,7 +36,7 @@ async fn start_on(world: &World, name: &str, store: SimulatedDatabase) -> Node {
 
 // promise: node.working: A rolling restart that waits for `check_working` keeps the quorum and every row.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn voters_that_are_killed_as_soon_as_the_previous_one_works_keep_their_rows() {
     for config in [LIST.into(), on_disk(&LIST)] {
         simulate(async |world| {
@@ -53,7 +53,7 @@ fn voters_that_are_killed_as_soon_as_the_previous_one_works_keep_their_rows() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_voter_works_only_after_it_has_had_a_quorum_and_then_without_one() {
     simulate(async |world| {
         let a = start_tables(&world, "a", LIST).await;
@@ -85,7 +85,7 @@ fn a_restarted_voter_that_reaches_no_peer_does_not_work() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_first_voter_with_a_wrong_list_or_store_does_not_work() {
     simulate(async |world| {
         let [a, ..] = three_voters_with(&world, on_disk(&LIST)).await;
@@ -111,7 +111,7 @@ fn the_first_voter_with_a_wrong_list_or_store_does_not_work() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_rollout_of_a_longer_list_of_voters_is_not_held_back() {
     simulate(async |world| {
         let old = three_voters_with(&world, on_disk(&LIST)).await;
@@ -130,7 +130,7 @@ fn a_rollout_of_a_longer_list_of_voters_is_not_held_back() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_node_works_only_on_the_database_of_its_peers_and_then_throughout_an_outage() {
     simulate(async |world| {
         let a = start_on(&world, "a@h", world.database()).await;
@@ -158,7 +158,7 @@ fn a_node_works_only_on_the_database_of_its_peers_and_then_throughout_an_outage(
 
 // promise: node.working
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn voters_that_have_lost_their_volumes_never_work_with_empty_tables_beside_one_that_has_not() {
     simulate(async |world| {
         let nodes = three_voters_with(&world, on_disk(&LIST)).await;
@@ -180,7 +180,7 @@ fn voters_that_have_lost_their_volumes_never_work_with_empty_tables_beside_one_t
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_node_works_only_once_it_has_a_replica() {
     simulate(async |world| {
         let config = TablesConfig::voters(LIST).replicas_max(4);
@@ -199,7 +199,7 @@ fn a_node_works_only_once_it_has_a_replica() {
 
 /// Sequence: the node with the wrong database has run longest once the other node with a database has restarted.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_node_with_the_wrong_database_stays_held_back_while_its_peer_restarts() {
     simulate(async |world| {
         let a = start_on(&world, "a@h", world.database()).await;
@@ -222,7 +222,7 @@ fn a_node_with_the_wrong_database_stays_held_back_while_its_peer_restarts() {
 
 /// Sequence: all nodes restart, and the one with a database, which needs no quorum, could pass before the others.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn after_a_restart_of_all_two_voters_outvote_the_node_that_has_a_database_instead() {
     simulate(async |world| {
         for node in three_voters_with(&world, on_disk(&LIST)).await {
@@ -241,7 +241,7 @@ fn after_a_restart_of_all_two_voters_outvote_the_node_that_has_a_database_instea
 
 /// Sequence: all pods are replaced to change the cookie, and the old ones still listen when the new ones start.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn refusals_end_with_the_peers_that_have_refused() {
     simulate(async |world| {
         let is_old = |peer: &NodeId| peer.as_str().starts_with("old");
@@ -263,7 +263,7 @@ fn refusals_end_with_the_peers_that_have_refused() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_database_and_the_raft_group_are_compared_separately() {
     simulate(async |world| {
         let start = async |name, tables: Option<TablesConfig>| {
@@ -319,7 +319,7 @@ fn after_a_reform_a_listed_node_that_stays_dead_holds_no_restart_back() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn old_voters_that_return_after_a_reform_neither_work_nor_hold_the_new_group_back() {
     simulate(async |world| {
         let [survivor, second, third] = three_voters_with(&world, on_disk(&LIST)).await;
@@ -376,7 +376,7 @@ fn a_node_with_a_database_waits_only_for_the_registration_of_a_peer_that_has_cra
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_second_cluster_on_a_database_is_held_back_even_after_an_outage() {
     simulate(async |world| {
         let live = start_on(&world, "live@h", world.database()).await;

@@ -3,7 +3,7 @@
 //! For a more thorough measurement, set `STARLINGS_SEEDS=5`, and `STARLINGS_MEMBERSHIP=long` for longer runs.
 //!
 //! Simulated, so the same on every machine, with default times and a latency of 1 to 20 ms: `STARLINGS_MEMBERSHIP=long
-//! cargo test --release -p starlings-simulation --test sim figures -- --include-ignored --nocapture`.
+//! cargo test --release --workspace --test sim figures -- --include-ignored --nocapture`.
 //!
 //! - Crash to last verdict: 11 s among 100 hosts, 13 s with 10 % loss, 35 s with 30 %; 16 s when ten of 1000 crash at once,
 //!   18 s with 10 % loss.
@@ -32,7 +32,7 @@ fn is_long() -> bool {
 /// Method: three of 100 hosts crash one after the other, without loss, and in a long run also with 10 and 30 % loss.
 // promise: node.crash
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn crash_is_seen_by_all_of_a_hundred() {
     let losses = if cfg!(starlings_long) { DETECTED_WITHIN.len() } else { 1 };
     for (loss, within) in DETECTED_WITHIN.into_iter().take(losses) {
@@ -82,7 +82,7 @@ fn crash_is_seen_by_all_of_a_thousand() {
 /// Goal: a host's traffic is bounded at rest, and while one host in a hundred crashes or restarts each second.
 /// Method: 100 hosts, and also 1,000 in a long run.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn bytes_are_few_at_rest_and_bounded_in_churn() {
     for len in if is_long() { &[100, 1000][..] } else { &[100][..] } {
         let mut net = Net::cluster(seeds(1)[0], *len, Config::default());

@@ -77,7 +77,7 @@ fn twenty_nodes_join_and_no_child_starts() {
 /// Goal: when the partition heals, each loser exits once, no other child exits, and the older instance has both counts.
 // promise: handoff.merged
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn two_halves_with_many_children_meet() {
     fn case<P: Placer>(children: u16) {
         let cluster = Cluster::<P>::new("two_halves", 0, (2, children), Faults::Cuts);
@@ -279,7 +279,7 @@ fn nothing_is_free_while_the_claims_of_a_node_that_is_back_are_on_their_way() {
 // promise: handoff.kept
 // promise: keyed.move
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn five_nodes_are_rolled_twenty_times_and_no_count_is_lost() {
     fn case<P: Placer>(seed: u64) {
         let mut cluster = settled(Cluster::<P>::new("five_nodes", seed, (5, 10), Faults::None), 5);
@@ -328,7 +328,7 @@ fn no_successor_waits_for_a_node_that_drains() {
 // promise: keyed.move
 // promise: keyed.even
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn casts_meet_the_moves_to_a_node_that_has_joined() {
     each_seed(3, |seed| {
         let mut cluster =
@@ -379,7 +379,7 @@ fn a_shard_that_closes_returns_no_pids() {
 /// pending values.
 // promise: keyed.move
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn thousands_of_shards_move_at_once_and_no_value_is_late() {
     let children = if cfg!(starlings_long) { 8000 } else { 2000 };
     let mut cluster = Cluster::<Shards>::new("thousands_of_shards", 0, (2, children), Faults::None);

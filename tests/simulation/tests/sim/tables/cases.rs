@@ -143,7 +143,7 @@ fn a_lock_outlasts_the_crash_of_the_leader() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn the_lock_of_a_node_that_is_cut_off_or_is_paused_goes_to_another() {
     for is_cut in [true, false] {
         case("the_lock_of_a_node_that_is_cut_off", Disk::None, false, |cluster| {
@@ -311,7 +311,7 @@ fn a_member_that_has_got_no_rows_is_not_reformed() {
 
 /// Sequence: replicas are replaced under new names in a rolling restart, while the group is at its size limit.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_new_copy_takes_the_place_of_one_that_has_left() {
     run_all(&seeds(2), |seed| {
         let (conditions, last) = (NetworkConditions::sessions(&mut Random::new(seed)), COPIES_MAX);

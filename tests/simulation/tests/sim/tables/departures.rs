@@ -18,7 +18,7 @@ fn start_late(cluster: &mut Cluster, node: usize) {
 /// Method: the list of voters changes, and the current leader fails just after it has appended its nth configuration
 /// entry.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
     let changes: [(usize, &[usize]); 5] =
         [(1, &[3]), (2, &[1, 3]), (2, &[2, 3]), (3, &[1, 2, 3]), (3, &[1])];
@@ -64,7 +64,7 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_leader_has_a_successor_before_it_leaves() {
     for disk in [Disk::None, Disk::Kept] {
         case("a_leader_has_a_successor", disk, false, |cluster| {

@@ -163,7 +163,7 @@ fn an_abandoned_claim_hinders_no_later_reform() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_new_call_outranks_an_abandoned_claim_even_if_it_has_abandoned_one_itself() {
     for [first, second] in [[VOTER, LEARNER], [LEARNER, VOTER]] {
         with_two_survivors("a_new_call_outranks", Disk::Kept, |cluster, _| {

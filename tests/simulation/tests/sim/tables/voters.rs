@@ -13,7 +13,7 @@ use super::{ROUNDS, inject, random_conditions, work};
 /// Goal: whatever the faults, no promise breaks, and the last committed list becomes the voters although
 /// most nodes keep their first list.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn tables_keep_their_promises_while_the_voters_change() {
     let seeds = seeds(200);
     let runs = run_all(&seeds, run);
@@ -104,7 +104,7 @@ fn change_to(cluster: &mut Cluster, list: &[usize]) {
 
 /// Sequence: all nodes lose power right after the change, and two of the new voters return with lists that share no name.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn new_voters_find_each_other_with_the_first_list_and_the_latest() {
     case("new_voters_find_each_other", |cluster| {
         change_to(cluster, &[3, 4, 5]);

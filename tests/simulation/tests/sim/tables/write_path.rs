@@ -54,7 +54,7 @@ fn a_leader_with_a_slow_disk_hands_over_and_costs_nobody_a_lock() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn equally_slow_disks_change_no_leader_and_cost_nobody_a_lock() {
     case("equally_slow_disks_change_no_leader_and_cost_nobody_a_lock", 3, |cluster| {
         let term = cluster.status(0).unwrap().term;
@@ -67,7 +67,7 @@ fn equally_slow_disks_change_no_leader_and_cost_nobody_a_lock() {
 
 /// Sequence: the only replica without a vote is cut off, and a guest takes its place. The two then keep their new roles.
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn a_guest_keeps_its_lock_while_it_becomes_a_replica() {
     case("a_guest_keeps_its_lock_while_it_becomes_a_replica", 5, |cluster| {
         let (guest, replica) = if is_guest(cluster, 3) { (3, 4) } else { (4, 3) };

@@ -14,7 +14,7 @@ fn left_applies_to_one_incarnation_only() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn down_is_remembered_for_a_while_and_beaten_by_a_refutation() {
     let mut member = Member::knowing(&["a", "b"]);
     member.hear(&fact("a", 1, 0), &Message::Transfer, &[down("x", 1, 3, &["a", "b"])]);

@@ -337,7 +337,7 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes_with_many_seeds() {
     simulate(SEEDS);
 }

@@ -43,7 +43,7 @@ use self::world::World;
 use super::super::{ExitCause, Strategy};
 use crate::proto::random::Random;
 
-/// The number of traces in the second tier. `STARLINGS_TRACES` overrides it.
+/// The number of traces in the slow test. `STARLINGS_TRACES` overrides it.
 const TRACES: u64 = if cfg!(starlings_long) { 100_000 } else { 10_000 };
 
 const STRATEGIES: [Strategy; 4] =
@@ -80,7 +80,7 @@ fn decisions_are_those_of_an_independent_model_of_otp() {
 }
 
 #[test]
-#[ignore = "second tier"]
+#[ignore = "slow"]
 fn decisions_are_those_of_an_independent_model_of_otp_in_many_traces() {
     compare_traces(TRACES);
 }

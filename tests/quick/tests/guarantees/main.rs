@@ -1,0 +1,23 @@
+//! The features whose tests prove the guarantees of `docs/guarantees.md` on whole nodes, and a test of each further part.
+
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod busy_connection;
+mod caches;
+mod durable;
+mod exit_visibility;
+mod failover;
+mod groups;
+mod heartbeats;
+mod jobs;
+mod keyed;
+mod mesh;
+mod names;
+mod observer;
+mod peers;
+mod residents;
+mod runner;
+mod saved_state;
+mod standby;
+mod tables;
+mod topics;

@@ -1,0 +1,4 @@
+//! The services of the runner in a simulated world.
+
+mod shop;
+mod simulated;
