@@ -66,6 +66,7 @@ mod spawn_request;
 mod spawning;
 mod start_cycles;
 mod states;
+mod stored_refs;
 mod streams;
 mod supervision;
 mod tasks;
