@@ -1,39 +1,99 @@
-//! Follows the tutorial as a reader does, and writes the project's files after each step to `OUT_DIR/stepN`.
+//! Follows the tutorials as a reader does, and writes the project's files to `OUT_DIR`.
+//!
+//! Each step that changes the first cluster or the shop gets a folder such as `shop/step2`, which a program in `src/bin`
+//! includes. The lobby runs only when it is complete, so it gets one folder, which a test compares with `examples/lobby`.
 
 use std::collections::BTreeMap;
-use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-const PAGE: &str = "../../docs/tutorial.md";
+type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 
-fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed={PAGE}");
-    let page = fs::read_to_string(PAGE)?.replace("\r\n", "\n");
-    let mut files = BTreeMap::new();
-    for section in page.split("\n## ") {
-        // The parts alternate between prose and the content of a code block.
-        let parts: Vec<&str> = section.split("```").collect();
-        for pair in parts.chunks_exact(2) {
-            let [before, block] = pair else { continue };
-            let Some((language @ ("rust" | "diff"), code)) = block.split_once('\n') else {
-                continue;
-            };
-            let name = file_name(before).ok_or("a listing must follow \"`src/NAME`:\"")?;
-            let file: &mut String = files.entry(name).or_default();
-            *file = if language == "diff" { patched(file, code)? } else { code.to_owned() };
-        }
-        let Some(step) = step_number(section) else { continue };
-        let folder = PathBuf::from(env::var("OUT_DIR")?).join(format!("step{step}"));
-        fs::create_dir_all(&folder)?;
-        for (name, code) in &files {
-            fs::write(folder.join(name), code)?;
-        }
-        if !fs::exists(format!("src/bin/step{step}.rs"))? {
-            return Err(format!("step {step} is not compiled: add src/bin/step{step}.rs").into());
+/// The contents of the reader's files, by their paths below `src`.
+type Files = BTreeMap<String, String>;
+
+/// The reader's project after a numbered section that has listings.
+struct Step {
+    number: u32,
+    files: Files,
+}
+
+fn main() -> Result<()> {
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+
+    let first_cluster = follow("../../docs/first-cluster.md", Files::new())?;
+    // The shop promises that the first step of the first tutorial is enough to begin with.
+    let inherited = first_cluster.first().ok_or("the first tutorial has no steps")?.files.clone();
+    let shop = follow("../../docs/tutorial.md", inherited)?;
+
+    let programs = programs()?;
+    for (tutorial, steps) in [("first-cluster", first_cluster), ("shop", shop)] {
+        for step in steps {
+            let folder = format!("{tutorial}/step{}", step.number);
+            if !programs.contains(&format!("/{folder}/main.rs")) {
+                return Err(format!("{folder} is not compiled: include it in src/bin").into());
+            }
+            write(&out.join(folder), &step.files)?;
         }
     }
+
+    let lobby = follow("../../docs/lobby.md", Files::new())?;
+    write(&out.join("lobby"), &lobby.last().ok_or("the lobby has no steps")?.files)
+}
+
+/// Applies the listings of a page to the files with which its reader begins.
+fn follow(page: &str, mut files: Files) -> Result<Vec<Step>> {
+    println!("cargo::rerun-if-changed={page}");
+    let text = fs::read_to_string(page)?.replace("\r\n", "\n");
+
+    let mut steps = Vec::new();
+    for section in text.split("\n## ") {
+        let before = files.clone();
+        apply_listings(section, &mut files).map_err(|error| format!("{page}: {error}"))?;
+        if let Some(number) = step_number(section)
+            && files != before
+        {
+            steps.push(Step { number, files: files.clone() });
+        }
+    }
+    Ok(steps)
+}
+
+fn apply_listings(section: &str, files: &mut Files) -> Result<()> {
+    // The parts alternate between prose and the content of a code block.
+    let parts: Vec<&str> = section.split("```").collect();
+    for pair in parts.chunks_exact(2) {
+        let [before, block] = pair else { continue };
+        let Some((language @ ("rust" | "diff"), code)) = block.split_once('\n') else {
+            continue;
+        };
+        let name = file_name(before).ok_or("a listing must follow \"`src/NAME`:\"")?;
+        let file = files.entry(name.to_owned()).or_default();
+        *file = if language == "diff" { patched(file, code)? } else { code.to_owned() };
+    }
     Ok(())
+}
+
+/// Replaces a folder, so that no file of an earlier version of the page remains in it.
+fn write(folder: &Path, files: &Files) -> Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    for (name, code) in files {
+        let path = folder.join(name);
+        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        fs::write(path, code)?;
+    }
+    Ok(())
+}
+
+/// The text of all programs in `src/bin`.
+fn programs() -> Result<String> {
+    let mut text = String::new();
+    for entry in fs::read_dir("src/bin")? {
+        text += &fs::read_to_string(entry?.path())?;
+    }
+    Ok(text)
 }
 
 /// Applies a diff whose hunks are separated by `@@` lines. Each hunk must match in exactly one place.

@@ -1,28 +1,24 @@
-//! Runs the steps of the tutorial as its page says, on ports of the test's own choice.
-//!
-//! Step 3 is only compiled, because its port is fixed; step 4 serves the same route.
+//! Runs the steps of the shop as its page says, on ports of the test's own choice.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use starlings::until;
 use starlings_fixtures::free_address;
 use tempfile::TempDir;
 
-const PAGE: &str = include_str!("../../../docs/tutorial.md");
+use crate::DEADLINE;
 
-/// Only a failing test waits this long.
-const DEADLINE: Duration = Duration::from_secs(90);
+const PAGE: &str = include_str!("../../../../docs/tutorial.md");
 
 /// The reader's project folder, and the port at which its nodes find each other.
 struct Project {
     program: &'static str,
     folder: TempDir,
     names_port: u16,
-    /// Whether the nodes have the settings of step 6.
+    /// Whether the nodes have the settings of step 3.
     has_voters: bool,
 }
 
@@ -117,30 +113,9 @@ fn exported(index: usize) -> impl Iterator<Item = (&'static str, &'static str)> 
     lines.nth(index).unwrap().split(' ').map(|word| word.split_once('=').unwrap())
 }
 
-/// Checks that a program prints these lines, apart from its log, and that the page shows them.
-fn prints(program: &str, expected: &str) {
-    let output = Command::new(program).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    for line in expected.lines() {
-        assert!(stdout.lines().any(|printed| printed == line), "{line:?} is missing from {stdout}");
-        assert!(PAGE.lines().any(|shown| shown == line));
-    }
-}
-
-#[test]
-fn the_stock_refuses_to_sell_more_than_it_has() {
-    prints(env!("CARGO_BIN_EXE_step1"), "Some(115)\nNone");
-}
-
-#[test]
-fn the_stock_starts_afresh_after_a_crash() {
-    prints(env!("CARGO_BIN_EXE_step2"), "before the crash: Some(95)\nafter the crash: Some(99)");
-}
-
 #[tokio::test]
 async fn two_nodes_share_one_stock_and_the_second_takes_over() {
-    let project = Project::new(env!("CARGO_BIN_EXE_step4"));
+    let project = Project::new(env!("CARGO_BIN_EXE_shop1"));
     let a = project.start("a").await;
     let b = project.start("b").await;
     a.answers("/buy/5", "95 left");
@@ -153,7 +128,7 @@ async fn two_nodes_share_one_stock_and_the_second_takes_over() {
 
 #[tokio::test]
 async fn both_nodes_reach_the_same_cart() {
-    let project = Project::new(env!("CARGO_BIN_EXE_step5"));
+    let project = Project::new(env!("CARGO_BIN_EXE_shop2"));
     let a = project.start("a").await;
     let b = project.start("b").await;
     // A rebalance between the two requests would empty the cart, so each attempt has a new customer.
@@ -168,7 +143,7 @@ async fn both_nodes_reach_the_same_cart() {
 
 #[tokio::test]
 async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
-    let project = Project::with_voters(env!("CARGO_BIN_EXE_step6"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_shop3"));
     let mut shops = project.start_voters().await;
     let reply = shops[0].answers("/cart/alice/tea", r#"["tea"] on "#);
     shops.retain(|shop| !reply.contains(&format!(" on {}@", shop.name)));
@@ -182,7 +157,7 @@ async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
 
 #[tokio::test]
 async fn an_order_is_placed_once_and_returns_its_tea_when_it_expires() {
-    let project = Project::with_voters(env!("CARGO_BIN_EXE_step7"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_shop4"));
     let mut shops = project.start_voters().await;
     shops[0].eventually("/order/17/5/first", "placed").await;
     shops[1].eventually("/order/17/5/first", "placed").await;
@@ -205,7 +180,7 @@ async fn an_order_is_placed_once_and_returns_its_tea_when_it_expires() {
 #[cfg(unix)]
 #[tokio::test]
 async fn no_request_fails_during_a_rolling_restart() {
-    let project = Project::with_voters(env!("CARGO_BIN_EXE_step8"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_shop4"));
     let mut shops = project.start_voters().await;
     let items = Cell::new(0);
     let add_item = |shop: &Shop| {

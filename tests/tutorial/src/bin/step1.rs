@@ -1,3 +1,0 @@
-//! Step 1 of the tutorial.
-
-include!(concat!(env!("OUT_DIR"), "/step1/main.rs"));

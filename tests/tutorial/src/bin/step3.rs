@@ -1,3 +1,0 @@
-//! Step 3 of the tutorial.
-
-include!(concat!(env!("OUT_DIR"), "/step3/main.rs"));

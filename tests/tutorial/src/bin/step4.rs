@@ -1,3 +1,0 @@
-//! Step 4 of the tutorial.
-
-include!(concat!(env!("OUT_DIR"), "/step4/main.rs"));

@@ -1,3 +1,0 @@
-//! Step 5 of the tutorial.
-
-include!(concat!(env!("OUT_DIR"), "/step5/main.rs"));

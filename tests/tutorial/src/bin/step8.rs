@@ -1,3 +1,0 @@
-//! Step 8 of the tutorial.
-
-include!(concat!(env!("OUT_DIR"), "/step8/main.rs"));
