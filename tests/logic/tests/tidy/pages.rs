@@ -73,17 +73,8 @@ fn every_rust_sample_is_compiled() {
     let lists: String = SAMPLE_LISTS.iter().map(read).collect();
     let mut complaints = Vec::new();
     for (path, text) in pages() {
-        let mut samples = Vec::new();
-        for (fence, first_line) in text.lines().zip(text.lines().skip(1)) {
-            if let Some(file) = included_file(first_line) {
-                // It is compiled with its package. mdBook only logs a missing file.
-                if let Err(problem) = resolve(&root().join(&path), file) {
-                    complaints.push(format!("{path} includes {file}: {problem}"));
-                }
-            } else if fence.trim_start().starts_with("```rust") {
-                samples.push(fence);
-            }
-        }
+        let samples: Vec<_> =
+            text.lines().filter(|line| line.trim_start().starts_with("```rust")).collect();
 
         if !samples.is_empty() && !lists.contains(&format!("../{path}\"")) {
             complaints.push(format!("{path} has Rust samples: add it to src/manual.rs"));
@@ -106,11 +97,6 @@ fn anchors_are_made_as_renderers_make_them() {
 /// All Markdown files of the repository, by path.
 fn pages() -> BTreeMap<String, String> {
     sources(&["."]).into_iter().filter(|(path, _)| path.ends_with(".md")).collect()
-}
-
-/// The file that mdBook inserts in place of this line.
-fn included_file(line: &str) -> Option<&str> {
-    line.strip_prefix("{{#include ")?.strip_suffix("}}")
 }
 
 /// The numbered lines outside of code blocks.

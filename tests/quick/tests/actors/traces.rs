@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_fixtures::HAS_OPENTELEMETRY;
 use starlings_runtime::{Cx, NodeId, Pid, TaskDone, Trace, TraceContext, actor, remote};
 use tracing::Level;
 
@@ -123,7 +124,7 @@ async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens(
     let header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let context: TraceContext = header.parse().unwrap();
     let unheard = context.run(first.traces().send()).await.unwrap();
-    assert!(cfg!(feature = "opentelemetry") || unheard == [None; 2], "no subscriber is listening");
+    assert!(HAS_OPENTELEMETRY || unheard == [None; 2], "no subscriber is listening");
 
     let log = Log::default();
     let _listening = log.listen();
