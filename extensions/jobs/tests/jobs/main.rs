@@ -7,7 +7,6 @@
 mod bad_input;
 mod charging;
 mod coalescing;
-#[expect(dead_code, reason = "the tests of the guarantees use the rest")]
 #[path = "../../../../tests/quick/tests/guarantees/jobs/common.rs"]
 mod common;
 mod cron;
