@@ -80,6 +80,34 @@ impl AnyMailbox {
         }
     }
 
+    /// Like `push_info`, unless `is_redundant` finds that the queue ends with an event which serves as well. Returns `false`
+    /// in that case. The watches learn of the event either way.
+    pub(crate) fn push_info_unless(
+        &self,
+        info: Info,
+        is_redundant: &dyn Fn(&dyn AnyQueue) -> bool,
+    ) -> bool {
+        let mut locked = self.locked.lock();
+        if locked.state.stopping.is_closed() {
+            return true;
+        }
+
+        locked.state.tell_watches(Incoming::Event(&info));
+        if is_redundant(&locked.queue) {
+            return false;
+        }
+
+        locked.queue.push_info(info);
+        self.wake(locked);
+        true
+    }
+
+    /// Calls `inspect` under the lock, with the queue and the number of messages that the overflow policy has dropped so far.
+    pub(crate) fn inspect_queue<T>(&self, inspect: impl FnOnce(&dyn AnyQueue, u64) -> T) -> T {
+        let locked = self.locked.lock();
+        inspect(&locked.queue, locked.state.pressure.dropped)
+    }
+
     /// Like `push_info`, for an event that the actor did not ask for. Returns `false` if the queue is too
     /// long.
     pub(crate) fn push_unasked(&self, info: Info) -> bool {

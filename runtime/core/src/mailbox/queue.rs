@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
+use std::ops::ControlFlow;
 
 use crate::panics::discard;
 
@@ -104,6 +105,28 @@ impl<T> Queue<T> {
             Some(earlier) => earlier.head.len() + earlier.between_len + self.tail.len(),
             None => self.tail.len(),
         }
+    }
+
+    /// Passes the items from the index `start` on to `visit`, until that breaks.
+    pub(crate) fn visit_from(
+        &self,
+        mut start: usize,
+        visit: &mut dyn FnMut(&T) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        if let Some(Earlier { head, between, between_len }) = self.earlier.as_deref() {
+            let earlier_len = head.len() + between_len;
+            if start >= earlier_len {
+                start -= earlier_len;
+            } else {
+                for block in std::iter::once(head).chain(between) {
+                    let skipped = start.min(block.len());
+                    block.range(skipped..).try_for_each(&mut *visit)?;
+                    start -= skipped;
+                }
+            }
+        }
+
+        self.tail.range(start.min(self.tail.len())..).try_for_each(visit)
     }
 
     /// Frees the memory of an empty queue if it has room for more than `slots` items.
@@ -229,6 +252,23 @@ mod tests {
         }
         taken.extend(drain(&mut queue));
         assert_eq!(taken, (0..3 * MANY).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_visit_begins_at_any_index_and_crosses_blocks() {
+        let mut queue: Queue<usize> = (0..2 * MANY).collect();
+        queue.pop_front();
+
+        for start in [0, 1, Queue::<usize>::BLOCK_SLOTS, MANY, 2 * MANY - 2, 2 * MANY - 1, 3 * MANY]
+        {
+            let mut visited = Vec::new();
+            let end = queue.visit_from(start, &mut |item| {
+                visited.push(*item);
+                ControlFlow::Continue(())
+            });
+            assert!(end.is_continue());
+            assert_eq!(visited, (start + 1..2 * MANY).collect::<Vec<_>>());
+        }
     }
 
     /// Panics when it is dropped, if the first field is set.

@@ -1,6 +1,7 @@
 //! `cx.then` continues on an actor's state, and every planned stop waits for it.
 
 mod conflicts;
+mod order;
 
 use std::future::pending;
 use std::sync::Arc;

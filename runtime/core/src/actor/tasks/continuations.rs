@@ -1,7 +1,10 @@
 //! The closures of `Cx::then` whose futures have finished.
 //!
-//! They do not queue in the mailbox: the actor takes them between two messages, and after it has closed its mailbox.
-//! The mailbox holds at most one marker for all of them, which wakes the actor.
+//! They do not queue in the mailbox, because the actor must also run them after it has closed its mailbox. Instead, a numbered
+//! [`ReadyMarker`] in the mailbox records when a future has finished, and wakes the actor. Closures share a marker if nothing has
+//! arrived between them, so that chains of closures cannot fill the mailbox with markers.
+
+pub(crate) mod look_ahead;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -10,13 +13,13 @@ use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 
+use look_ahead::Scanner;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::TaskRef;
 use crate::actor::context::Continuation;
 use crate::actor::events::Info;
-use crate::drain::work_tracking::Incoming;
 use crate::mailbox::AnyMailbox;
 use crate::panics::discard;
 
@@ -25,15 +28,22 @@ thread_local! {
     static IS_LAST_POLL: Cell<bool> = const { Cell::new(false) };
 }
 
+/// When a closure runs, relative to the contents of its actor's mailbox.
+#[derive(Clone, Copy)]
+pub(crate) enum Order {
+    /// After the casts and events that were queued when its future finished, as for `Cx::then`.
+    Kept,
+    /// Before all queued items, as for `Cx::then_ahead`.
+    Ahead,
+}
+
 /// What an actor shares with the tasks of its continuations.
-#[derive(Default)]
 pub(crate) struct Continuations {
-    /// In the order in which the futures have finished.
-    ready: Mutex<VecDeque<Ready>>,
-    /// The length of `ready`, which the actor reads before each message.
+    /// A task takes the mailbox's lock while it holds this one.
+    ready: Mutex<ReadyClosures>,
+    /// The number of closures in `ready`, which the actor reads before each message.
     ready_len: AtomicUsize,
-    /// Whether a [`ReadyMarker`] is on its way to the actor.
-    has_marker: AtomicBool,
+    pub(crate) scanner: Scanner,
     /// Wakes a stopping actor when a future has finished, or has been given up.
     pub(crate) progressed: Notify,
     is_expired: AtomicBool,
@@ -42,46 +52,87 @@ pub(crate) struct Continuations {
     pub(crate) are_abandoned: AtomicBool,
 }
 
+/// The closures of each [`Order`], in the order in which their futures have finished.
+#[derive(Default)]
+struct ReadyClosures {
+    kept: VecDeque<Ready>,
+    ahead: VecDeque<Ready>,
+    latest_marker: ReadyMarker,
+}
+
 pub(crate) struct Ready {
     pub(crate) task: TaskRef,
     pub(crate) continuation: Continuation,
+    marker: ReadyMarker,
 }
 
-/// The event that wakes an actor for its closures.
-#[derive(Debug)]
-pub(crate) struct ReadyMarker;
+/// The event that follows everything that was queued when a future finished. An actor's markers are numbered from 1.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReadyMarker(u64);
+
+impl ReadyClosures {
+    const fn of(&mut self, order: Order) -> &mut VecDeque<Ready> {
+        match order {
+            Order::Kept => &mut self.kept,
+            Order::Ahead => &mut self.ahead,
+        }
+    }
+}
 
 impl Continuations {
-    /// Queues a closure, and wakes the actor.
-    pub(crate) fn push(&self, closure: Ready, mailbox: &AnyMailbox) {
-        let mut ready = self.ready.lock();
-        ready.push_back(closure);
-        self.ready_len.store(ready.len(), Ordering::SeqCst);
-        drop(ready);
-
-        if self.has_marker.swap(true, Ordering::SeqCst) {
-            // A drain must still learn that the actor has new work.
-            mailbox.report(Incoming::Local);
-        } else {
-            mailbox.push_info(Info::new(ReadyMarker));
+    pub(crate) fn new(scanner: Scanner) -> Self {
+        Self {
+            ready: Mutex::default(),
+            ready_len: AtomicUsize::new(0),
+            scanner,
+            progressed: Notify::new(),
+            is_expired: AtomicBool::new(false),
+            expired: Notify::new(),
+            are_abandoned: AtomicBool::new(false),
         }
     }
 
-    /// Called before the actor counts the ready closures, so that a closure which that count misses sends a new marker.
-    pub(crate) fn note_marker_taken(&self) {
-        self.has_marker.store(false, Ordering::SeqCst);
-    }
-
-    #[inline]
-    pub(super) fn ready_len(&self) -> usize {
-        self.ready_len.load(Ordering::SeqCst)
-    }
-
-    pub(super) fn take_oldest(&self) -> Option<Ready> {
+    /// Queues a closure, and wakes the actor.
+    pub(crate) fn push(
+        &self,
+        order: Order,
+        task: TaskRef,
+        continuation: Continuation,
+        mailbox: &AnyMailbox,
+    ) {
         let mut ready = self.ready.lock();
-        let oldest = ready.pop_front();
-        self.ready_len.store(ready.len(), Ordering::SeqCst);
-        oldest
+        // An actor that finds the marker must also find this count. It then waits for the lock, and so finds the closure.
+        self.ready_len.fetch_add(1, Ordering::SeqCst);
+
+        let next = ReadyMarker(ready.latest_marker.0 + 1);
+        if mailbox.push_info_unless(Info::new(next), &|queue| self.scanner.ends_with_marker(queue))
+        {
+            ready.latest_marker = next;
+        }
+
+        let marker = ready.latest_marker;
+        ready.of(order).push_back(Ready { task, continuation, marker });
+    }
+
+    /// Whether any closure is ready, even a cancelled one.
+    #[inline]
+    pub(crate) fn has_ready(&self) -> bool {
+        self.ready_len.load(Ordering::SeqCst) > 0
+    }
+
+    pub(crate) fn count_ready(&self, order: Order) -> usize {
+        self.ready.lock().of(order).len()
+    }
+
+    /// Counts the closures that keep their order, and whose marker is `last` or an earlier one.
+    pub(crate) fn count_kept_until(&self, last: ReadyMarker) -> usize {
+        self.ready.lock().kept.partition_point(|ready| ready.marker <= last)
+    }
+
+    pub(crate) fn take_oldest(&self, order: Order) -> Option<Ready> {
+        let oldest = self.ready.lock().of(order).pop_front()?;
+        self.ready_len.fetch_sub(1, Ordering::SeqCst);
+        Some(oldest)
     }
 
     /// Gives each running future its last poll. No further future begins.
@@ -119,7 +170,8 @@ impl Continuations {
 
 impl Drop for Continuations {
     fn drop(&mut self) {
-        for ready in self.ready.get_mut().drain(..) {
+        let ReadyClosures { kept, ahead, .. } = self.ready.get_mut();
+        for ready in ahead.drain(..).chain(kept.drain(..)) {
             discard(ready);
         }
     }

@@ -1,4 +1,4 @@
-//! Closures of `cx.then` at a busy actor, and replies on a busy connection.
+//! Closures of `cx.then` and `cx.then_ahead` at a busy actor, and replies on a busy connection.
 
 use starlings::prelude::*;
 use starlings_fixtures::world::{cluster, mesh, simulate};
@@ -20,7 +20,7 @@ impl Busy {
 
     #[call]
     fn refresh(&self, reply: Reply<()>, cx: &mut Cx<Self>) {
-        cx.then(sleep(ms(100)), |_, (), _| {
+        cx.then_ahead(sleep(ms(100)), |_, (), _| {
             reply.send(());
             Ok(())
         });
@@ -48,7 +48,7 @@ fn continue_for_ever(cx: &mut Cx<Busy>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closure_does_not_wait_for_the_queued_messages() {
+async fn a_closure_of_then_ahead_does_not_wait_for_the_queued_messages() {
     let node = alone().await;
     let busy = node.spawn::<Busy>(()).await.unwrap();
     let began = Instant::now();
