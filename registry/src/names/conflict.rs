@@ -34,6 +34,8 @@ pub(crate) enum Policy {
     Notify,
     /// A user function decides whether the actor exits.
     Resolve(Arc<Resolve>),
+    /// `find_or_start` decides after the actor's `init`, because the winner may still fail to start.
+    AfterStart,
 }
 
 impl From<OnConflict> for Policy {
@@ -66,7 +68,7 @@ impl Policy {
         match self {
             Self::Exit => Ok(false),
             Self::Notify => Ok(true),
-            Self::Resolve(_) => Err(NamesError::LocalOnly),
+            Self::Resolve(_) | Self::AfterStart => Err(NamesError::LocalOnly),
         }
     }
 }
@@ -101,6 +103,7 @@ impl Loss {
         match policy {
             Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),
+            Policy::AfterStart => {}
             Policy::Resolve(resolve) => {
                 let host = node.clone();
                 node.run(async move {
@@ -124,6 +127,7 @@ impl fmt::Debug for Policy {
             Self::Exit => "Exit",
             Self::Notify => "Notify",
             Self::Resolve(_) => "Resolve",
+            Self::AfterStart => "AfterStart",
         })
     }
 }

@@ -73,8 +73,8 @@ impl Successors {
         let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
         let actor = (name, owner.pid.serial());
         let Some(handoff) = self.0.lock().get(&actor).cloned() else {
-            // An owner that has just exited has no handoff either, but then the backlog waits for the next owner.
-            if node.is_alive(&owner.pid) {
+            // The backlog waits for the next owner if this one has just exited, or while its `init` may fail.
+            if node.is_alive(&owner.pid) && !owner.claim.is_starting() {
                 let why = "that actor got the name through `register` or `claim`, so it cannot inherit casts: start it with `cluster_name`";
                 state.drop_backlog(&actor.0, DeadLetterReason::CannotHandOff(why.to_owned()));
             }

@@ -46,12 +46,19 @@ impl Locator for NameLocator {
     }
 
     fn locate_now(&self, name: &str) -> Option<Location> {
-        self.0.whereis(name).map(|pid| Location { pid, has_started: true, version: 0, until: None })
+        self.0.location(name)
     }
 
-    fn locate<'a>(&'a self, name: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
+    fn locate<'a>(
+        &'a self,
+        name: &'a str,
+        need: Need,
+    ) -> BoxFuture<'a, Result<Location, RefError>> {
         let changes = &self.0.0.effects().changes;
-        Box::pin(changes.until(RouteChanges::route_of(name), || self.locate_now(name).map(Ok)))
+        Box::pin(changes.until(RouteChanges::route_of(name), move || {
+            let location = self.locate_now(name)?;
+            if need == Need::Started && !location.has_started { None } else { Some(Ok(location)) }
+        }))
     }
 
     fn is_current(&self, name: &str, location: &Location) -> bool {
@@ -64,6 +71,11 @@ impl Locator for NameLocator {
 
     fn is_supervised(&self, name: &str) -> bool {
         is_supervised(self.0.0.node(), &self.0.0.effects().scope, name)
+    }
+
+    /// Other owners get their casts at once, because a check would cost each new router a round trip.
+    fn needs_start_check(&self, name: &str) -> bool {
+        self.0.location(name).is_some_and(|owner| !owner.has_started) || self.is_supervised(name)
     }
 
     fn on_child_removed(&self, name: &str) {

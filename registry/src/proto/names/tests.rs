@@ -1,4 +1,5 @@
 mod relays;
+mod starting;
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! Cluster names as programs use them: on several nodes, for actors of any of them.
 
+mod failed_starts;
 mod logins;
 mod starts;
 

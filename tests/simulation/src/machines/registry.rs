@@ -208,7 +208,7 @@ impl Node {
         act(&mut self.names, &mut outbox);
         for output in outbox {
             let event = match output.event::<()>() {
-                Ok(names::Event::Changed { name, owner }) => {
+                Ok(names::Event::Changed { name, owner, .. }) => {
                     let first_hand = |(pid, home): &(AnyPid, Arc<Home>)| {
                         (pid.instance() == home.instance()).then(|| pid.clone())
                     };
