@@ -9,6 +9,7 @@ mod last_hosts;
 mod late_casts;
 mod links;
 mod moving_helpers;
+mod moving_keys;
 mod remote;
 mod spawns;
 mod streams;
