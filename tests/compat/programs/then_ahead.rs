@@ -26,12 +26,11 @@ impl Report {
         self.0 = 0;
         let me = cx.pid();
         let send_rows = async move { (0..ROWS).try_for_each(|_| me.row()) };
-        let count =
-            |report: &mut Self, sent: Result<(), starlings::CastError>, _: &mut Cx<Self>| {
-                sent?;
-                reply.send(report.0);
-                Ok(())
-            };
+        let count = |report: &mut Self, sent: Result<(), CastError>, _: &mut Cx<Self>| {
+            sent?;
+            reply.send(report.0);
+            Ok(())
+        };
 
         if is_ahead {
             cx.then_ahead(send_rows, count);
