@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::events::Info;
+use crate::actor::tasks::continuations::ReadyMarker;
 
 use crate::diagnostics::trace::TraceContext;
 use crate::drain::following::WorkToken;
@@ -165,6 +166,9 @@ impl<M: Send + 'static> AnyQueue for Queue<Item<M>> {
 
 impl<M> Queue<Item<M>> {
     /// Removes the first message. Events keep their positions.
+    ///
+    /// If the message was between two markers of closures, the earlier marker goes too, because the later one serves as well.
+    /// Markers would otherwise pile up at the front, where each removal has to pass them.
     pub(super) fn take_first_message(&mut self) -> Option<M> {
         let mut events = Vec::new();
         let message = loop {
@@ -175,9 +179,38 @@ impl<M> Queue<Item<M>> {
             }
         };
 
+        if matches!(self.front(), Some(Item::Info(next)) if next.is::<ReadyMarker>()) {
+            events.pop_if(|info| info.is::<ReadyMarker>());
+        }
+
         while let Some(info) = events.pop() {
             self.push_front(Item::Info(info));
         }
         message
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sequence: under `DropOldest`, each message was followed by a marker, and each removal had to pass all earlier markers.
+    #[test]
+    fn removing_the_oldest_messages_leaves_one_marker_between_two_other_events() {
+        let mut queue = Queue::<Item<u32>>::default();
+        queue.push_info(Info::new("first"));
+        for number in 0..100 {
+            queue.push_back(Item::Message(number));
+            queue.push_info(Info::new(ReadyMarker::default()));
+        }
+        queue.push_info(Info::new("last"));
+
+        for number in 0..100 {
+            assert_eq!(queue.take_first_message(), Some(number));
+        }
+
+        let is_marker = |item| matches!(item, Item::Info(info) if info.is::<ReadyMarker>());
+        let left: Vec<_> = std::iter::from_fn(|| queue.pop_front()).map(is_marker).collect();
+        assert_eq!(left, [false, true, false]);
     }
 }

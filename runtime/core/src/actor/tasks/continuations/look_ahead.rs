@@ -123,8 +123,9 @@ impl LookAhead {
         }
 
         mailbox.inspect_queue(|queue, dropped| {
-            // Each message that `DropOldest` has removed may have moved an unread item into the known range.
-            let known = self.passable_until.saturating_sub(position + (dropped - self.dropped));
+            // `DropOldest` removes a message and at most one marker. Each may have moved an unread item into the known range.
+            let removed = 2 * (dropped - self.dropped);
+            let known = self.passable_until.saturating_sub(position + removed);
             self.dropped = dropped;
             self.passable_until = position + known;
 
