@@ -73,9 +73,8 @@ impl Locator for NameLocator {
         is_supervised(self.0.0.node(), &self.0.0.effects().scope, name)
     }
 
-    /// Other owners get their casts at once, because a check would cost each new router a round trip.
-    fn needs_start_check(&self, name: &str) -> bool {
-        self.0.location(name).is_some_and(|owner| !owner.has_started) || self.is_supervised(name)
+    fn has_competing_starts(&self) -> bool {
+        true
     }
 
     fn on_child_removed(&self, name: &str) {

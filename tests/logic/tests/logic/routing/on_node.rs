@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings_fixtures::world::{cluster, mesh, plain, simulate};
-use starlings_fixtures::{DEADLINE, secs, supervise};
+use starlings_fixtures::world::{cluster, fix_delay, mesh, plain, simulate};
+use starlings_fixtures::{DEADLINE, ms, secs, supervise};
 use tokio::time::{Instant, sleep};
 
 #[actor(name = "on_node.identified")]
@@ -211,5 +211,23 @@ fn a_durable_send_refuses_the_ref_of_a_local_name_or_a_child() {
 
         ledger.pass(ledger.clone(), ledger.clone()).await.unwrap();
         assert_eq!(ledger.sent_count().await, Ok(1));
+    });
+}
+
+#[test]
+fn a_call_to_a_local_name_of_another_node_takes_one_round_trip() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (_supervisor, child) = hand_out_child(&a, &b).await;
+        fix_delay(&world, ms(10));
+
+        for address in [child, b.on(a.name()).get::<Leaf>("leaf")] {
+            // The first call also locates the actor.
+            address.echo(address.clone()).await.unwrap();
+
+            let began = Instant::now();
+            address.echo(address.clone()).await.unwrap();
+            assert!(began.elapsed() < ms(30), "{:?}", began.elapsed());
+        }
     });
 }

@@ -304,3 +304,24 @@ fn a_cast_to_a_started_owner_costs_no_round_trip() {
         assert!(began.elapsed() < ms(150), "{:?}", began.elapsed());
     });
 }
+
+// promise: name.loser
+#[test]
+fn the_loser_of_two_concurrent_starts_exits_with_a_name_conflict() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
+        fix_delay(&world, ms(10));
+        let starts = nodes.each_ref().map(|node| open(node, SUCCEEDS));
+        sleep(ms(1)).await;
+        let rooms = nodes.each_ref().map(|node| node.names().whereis(NAME).unwrap());
+        let exits = [0, 1].map(|index| nodes[index].monitor(&rooms[index]));
+
+        let [first, second] = starts;
+        let winner = first.await.unwrap().unwrap();
+        assert_eq!(second.await.unwrap().unwrap().any(), winner.any());
+
+        let [exit_on_a, exit_on_b] = exits;
+        let down = if *winner.any() == rooms[0] { exit_on_b.await } else { exit_on_a.await };
+        assert_eq!(down.reason.kind(), ExitReason::NAME_CONFLICT);
+    });
+}

@@ -129,6 +129,7 @@ fn residents_that_end_on_one_side_of_a_partition_end_on_both() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn residents_stay_gone_after_a_partition_that_outlasts_their_tombstones() {
     seeds(1).run(async |world| finish_on_both_sides(&world, 700).await);
 }

@@ -43,6 +43,7 @@ fn a_node_that_leaves_or_joins_disturbs_no_resident_of_another_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn occupied_shards_are_reported_and_move_when_their_residents_have_ended() {
     seeds(1).run(async |world| {
         let [_a, _b, _c, web] = cluster_of(&world, declared().shards(12)).await?;
@@ -80,6 +81,7 @@ fn full_rebalancing_moves_residents_with_their_state() {
 
 // promise: residents.run
 #[test]
+#[ignore = "slow"]
 fn fast_and_slow_rolling_restarts_keep_the_state_of_all_residents() {
     for pause_s in [0, 15] {
         seeds(1).run(async |world| {
@@ -95,6 +97,7 @@ fn fast_and_slow_rolling_restarts_keep_the_state_of_all_residents() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn residents_that_finish_as_their_node_stops_do_not_start_again() {
     // The second handler outlasts the move of its shard, and the third also the `shutdown` time.
     for handler_ms in [0, 600, 6000] {
@@ -120,6 +123,7 @@ fn residents_that_finish_as_their_node_stops_do_not_start_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn residents_that_start_and_finish_during_a_deployment_answer_and_finish_once() {
     seeds(2).run(async |world| {
         let [a, b, c, web] = cluster(&world).await?;

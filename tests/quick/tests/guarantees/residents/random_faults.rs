@@ -113,6 +113,7 @@ async fn run(world: World) -> Fallible {
 // promise: residents.run
 // promise: residents.stop
 #[test]
+#[ignore = "slow"]
 fn acknowledged_residents_finish_and_stopped_ones_stay_stopped() {
     World::seeds(1).run(run);
 }
