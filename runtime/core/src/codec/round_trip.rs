@@ -66,9 +66,21 @@ impl Constructors {
     fn of<T: Serialize + DeserializeOwned + 'static>() -> Self {
         Self {
             type_name: std::any::type_name::<T>(),
-            make_sample: |probe| Some(Box::new(T::deserialize(probe).ok()?)),
-            read: |bytes| Some(Box::new(codec::decode::<T>(bytes).ok()?)),
+            make_sample: Self::make_sample::<T>,
+            read: Self::read::<T>,
         }
+    }
+
+    fn make_sample<T: Serialize + DeserializeOwned + 'static>(
+        probe: Probe<'_>,
+    ) -> Option<Box<dyn ErasedValue>> {
+        Some(Box::new(T::deserialize(probe).ok()?))
+    }
+
+    fn read<T: Serialize + DeserializeOwned + 'static>(
+        bytes: &[u8],
+    ) -> Option<Box<dyn ErasedValue>> {
+        Some(Box::new(codec::decode::<T>(bytes).ok()?))
     }
 
     /// Decodes these bytes, and encodes the resulting value again.
@@ -111,11 +123,9 @@ impl RoundTrip {
             Some(Verdict::Always) => codec::append_observed(value, out, ()),
             _ => self.append_verified(value, &Constructors::of::<T>(), out),
         };
-        if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
-            return Ok(Sent::Positional);
-        }
-        out.truncate(begins);
-        by_name::append_marked(value, appended.err(), out).map(|()| Sent::Marked)
+        keep_or_mark(appended, begins, out, &|refused, out| {
+            by_name::append_marked(value, refused, out)
+        })
     }
 
     fn append_verified(
@@ -151,6 +161,23 @@ impl RoundTrip {
         }
         value.put(&mut Vec::new(), &mut Choices::added_to(known))
     }
+}
+
+/// Appends a value with its names. The first argument says why postcard cannot carry it.
+type AppendMarked<'a> = &'a dyn Fn(Option<Refused>, &mut Vec<u8>) -> Result<(), Refused>;
+
+/// Keeps the postcard form that starts at `begins`, or replaces it if it was refused or looks like a marked value.
+fn keep_or_mark(
+    appended: Result<(), Refused>,
+    begins: usize,
+    out: &mut Vec<u8>,
+    append_marked: AppendMarked<'_>,
+) -> Result<Sent, Refused> {
+    if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
+        return Ok(Sent::Positional);
+    }
+    out.truncate(begins);
+    append_marked(appended.err(), out).map(|()| Sent::Marked)
 }
 
 /// Whether a type has samples, and all of them survive the round trip. They may miss a deeply nested variant.

@@ -1,7 +1,5 @@
 //! Generates sample values of a type until every variant of every enum in it has occurred.
 
-use std::any::type_name;
-
 use serde::de::DeserializeOwned;
 
 use super::{Notes, Probe};
@@ -147,13 +145,13 @@ impl Survey {
     }
 
     /// Returns the index of the next variant to generate.
-    pub(super) fn choose<V>(
+    pub(super) fn choose(
         &mut self,
         name: &'static str,
         variants: &'static [&'static str],
+        visitor: &'static str,
         depth: usize,
     ) -> usize {
-        let visitor = type_name::<V>();
         let known = self.enums.iter().position(|known| known.visitor == visitor);
         let position = known.unwrap_or_else(|| {
             let seen = vec![false; variants.len()];

@@ -4,6 +4,7 @@
 //! have to accept any value on the way, except for the earlier elements of a tuple, which serde cannot skip.
 
 use std::any::type_name;
+use std::fmt::Display;
 
 use serde::de::value::{BorrowedStrDeserializer, U32Deserializer};
 use serde::de::{
@@ -11,6 +12,7 @@ use serde::de::{
 };
 
 use super::samples::Samples;
+use super::word::Word;
 use super::{Notes, Probe, Stop};
 
 /// The number of tuple elements that are followed. Only arrays are longer, and all their elements have the same type.
@@ -45,6 +47,16 @@ pub(super) struct Attempt {
     pub(super) refused_after: Option<usize>,
 }
 
+impl Attempt {
+    fn lend_samples(&mut self) -> Notes {
+        Notes { samples: Some(std::mem::take(&mut self.samples)), ..Notes::default() }
+    }
+
+    fn return_samples(&mut self, notes: &mut Notes) {
+        self.samples = notes.samples.take().unwrap_or_default();
+    }
+}
+
 /// The deserializer that the module describes. Every method fails, because no value is produced at the end of the path.
 pub(super) struct Tracer<'a> {
     pub(super) attempt: &'a mut Attempt,
@@ -55,19 +67,23 @@ impl<'a> Tracer<'a> {
     /// Takes the next step of the path. At the end of the path, it records what was found and fails.
     fn step(
         self,
-        word: impl FnOnce() -> String,
+        word: &dyn Display,
         parts: usize,
         visitor: Option<&'static str>,
     ) -> Result<Part<'a>, Stop> {
         let Some((step, path)) = self.path.split_first() else {
-            self.attempt.found.get_or_insert_with(|| Found { word: word(), parts, visitor });
+            self.attempt.found.get_or_insert_with(|| Found {
+                word: word.to_string(),
+                parts,
+                visitor,
+            });
             return Err(Stop);
         };
         Ok(Part { tracer: Self { attempt: self.attempt, path }, step: *step, name: None, next: 0 })
     }
 
     fn leaf<T>(self, word: &str) -> Result<T, Stop> {
-        self.step(|| word.to_owned(), 0, None).and(Err(Stop))
+        self.step(&word, 0, None).and(Err(Stop))
     }
 
     fn fields<'de, V: Visitor<'de>>(
@@ -78,8 +94,7 @@ impl<'a> Tracer<'a> {
     ) -> Result<V::Value, Stop> {
         // The visitors of all struct variants of an enum have the same name.
         let identity = (!name.is_empty()).then(type_name::<V>);
-        let word = || format!("{name}{{{}}}", fields.join(","));
-        let mut part = self.step(word, fields.len(), identity)?;
+        let mut part = self.step(&Word::Struct { name, fields }, fields.len(), identity)?;
         if !part.step.is_by_name {
             return visitor.visit_seq(part);
         }
@@ -133,7 +148,7 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_some(self.step(|| "option".to_owned(), 1, None)?.tracer)
+        visitor.visit_some(self.step(&"option", 1, None)?.tracer)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(
@@ -141,16 +156,17 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Stop> {
-        let part = self.step(|| name.to_owned(), 1, Some(type_name::<V>()))?;
+        let part = self.step(&name, 1, Some(type_name::<V>()))?;
         visitor.visit_newtype_struct(part.tracer)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(self.step(|| "seq".to_owned(), 1, None)?)
+        visitor.visit_seq(self.step(&"seq", 1, None)?)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(self.step(|| format!("tuple{len}"), len.min(ELEMENTS_MAX), None)?)
+        let word = Word::Tuple { name: "tuple", len };
+        visitor.visit_seq(self.step(&word, len.min(ELEMENTS_MAX), None)?)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -159,11 +175,11 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, Stop> {
-        visitor.visit_seq(self.step(|| format!("{name}{len}"), len, Some(type_name::<V>()))?)
+        visitor.visit_seq(self.step(&Word::Tuple { name, len }, len, Some(type_name::<V>()))?)
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_map(self.step(|| "map".to_owned(), 2, None)?)
+        visitor.visit_map(self.step(&"map", 2, None)?)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -181,8 +197,8 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Stop> {
-        let word = || format!("{name}<{}>", variants.join(","));
-        visitor.visit_enum(self.step(word, variants.len(), Some(type_name::<V>()))?)
+        let word = Word::Enum { name, variants };
+        visitor.visit_enum(self.step(&word, variants.len(), Some(type_name::<V>()))?)
     }
 
     fn is_human_readable(&self) -> bool {
@@ -209,11 +225,13 @@ impl Part<'_> {
     fn sample<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Stop> {
         let attempt = &mut *self.tracer.attempt;
         let before = attempt.samples.used();
-        let samples = Some(std::mem::take(&mut attempt.samples));
-        let mut notes = Notes { samples, ..Notes::default() };
+        let mut notes = attempt.lend_samples();
         let value = seed.deserialize(Probe { notes: &mut notes, depth: 0 });
-        attempt.samples = notes.samples.unwrap_or_default();
-        value.inspect_err(|_| attempt.refused_after = Some(before))
+        attempt.return_samples(&mut notes);
+        if value.is_err() {
+            attempt.refused_after = Some(before);
+        }
+        value
     }
 }
 
@@ -224,12 +242,14 @@ impl<'de> SeqAccess<'de> for Part<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, Stop> {
+        let index = self.next;
         self.next += 1;
-        match (self.next - 1).cmp(&self.step.part) {
-            std::cmp::Ordering::Less => self.sample(seed).map(Some),
-            std::cmp::Ordering::Equal => self.trace(seed).map(Some),
-            std::cmp::Ordering::Greater => Ok(None),
+        if index > self.step.part {
+            return Ok(None);
         }
+
+        let element = if index < self.step.part { self.sample(seed) } else { self.trace(seed) };
+        element.map(Some)
     }
 }
 
