@@ -43,6 +43,8 @@ pub enum Subject {
     Tokio,
     /// The baseline for many concurrent callers: one task for each, sharing one socket.
     TokioTasks,
+    /// The second baseline for remote messages: a socket that passes each message to a task.
+    TokioMailbox,
     Ractor,
     Kameo,
     /// The actor of `RactorCluster`, hosted on Starlings.
@@ -54,11 +56,12 @@ pub enum Subject {
 }
 
 impl Subject {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Starlings,
         Self::Before,
         Self::Tokio,
         Self::TokioTasks,
+        Self::TokioMailbox,
         Self::Ractor,
         Self::Kameo,
         Self::HostedRactor,
@@ -74,6 +77,7 @@ impl Subject {
             Self::Before => "before",
             Self::Tokio => "tokio",
             Self::TokioTasks => "tokio_tasks",
+            Self::TokioMailbox => "tokio_mailbox",
             Self::Ractor => "ractor",
             Self::Kameo => "kameo",
             Self::HostedRactor => "hosted_ractor",
@@ -107,6 +111,7 @@ impl Subject {
             Self::Tokio if is_remote => tokio::tcp::measure(bench, count),
             Self::Tokio => tokio::measure(bench, count).map(Figure::from),
             Self::TokioTasks => tokio::tcp::measure_tasks(bench, count),
+            Self::TokioMailbox => tokio::tcp::mailbox::measure(bench, count),
             Self::Ractor => ractor::measure(bench, count).map(Figure::from),
             Self::HostedRactor => starlings::hosted::measure(bench, count),
             Self::Kameo => kameo::measure(bench, count).map(Figure::from),
@@ -123,6 +128,7 @@ impl Subject {
         match self {
             Self::Starlings => starlings::remote::serve(name),
             Self::Tokio => tokio::tcp::serve(),
+            Self::TokioMailbox => tokio::tcp::mailbox::serve(),
             Self::Before
             | Self::TokioTasks
             | Self::Ractor

@@ -3,7 +3,7 @@
 use crate::child::CALLERS;
 use crate::subjects::Subject::{
     self, Erlang, Etcd, HostedRactor, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio,
-    TokioTasks,
+    TokioMailbox, TokioTasks,
 };
 
 /// The kind of work that a workload measures. `count` is the workload's size.
@@ -311,9 +311,10 @@ const DURABLE_MS: u64 = 2000;
 const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
-const REMOTE_AND_HOSTED: &[Subject] = &[
+const SMALL_REMOTE: &[Subject] = &[
     Starlings,
     Tokio,
+    TokioMailbox,
     HostedRactor,
     RactorCluster,
     KameoRemote,
@@ -362,7 +363,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_cast_64",
         unit: Unit::PerSecond,
         count: 1_000_000,
-        subjects: REMOTE_AND_HOSTED,
+        subjects: SMALL_REMOTE,
         targets: &[
             Target::Times(Tokio, 0.5),
             Target::Times(Erlang, 10.0),
@@ -402,7 +403,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_call",
         unit: Unit::PerSecond,
         count: 20_000,
-        subjects: REMOTE_AND_HOSTED,
+        subjects: SMALL_REMOTE,
         targets: &[Target::Times(Tokio, 0.6), Target::Times(Erlang, 1.3)],
     },
     Workload {
@@ -414,6 +415,7 @@ pub static WORKLOADS: [Workload; 66] = [
         subjects: &[
             Starlings,
             TokioTasks,
+            TokioMailbox,
             Tokio,
             HostedRactor,
             RactorCluster,

@@ -3,6 +3,7 @@
 mod bulk;
 mod callers;
 mod lives;
+pub mod mailbox;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -129,26 +130,47 @@ fn split(socket: TcpStream) -> child::Result<(Reader, Writer)> {
 }
 
 pub fn serve() -> child::Result<()> {
-    child::run(async {
+    accept_all(answer_all)
+}
+
+/// Runs a server that gives each connection to a task of its own.
+fn accept_all<F>(on_connection: fn(TcpStream) -> F) -> child::Result<()>
+where
+    F: Future<Output = child::Result<()>> + Send + 'static,
+{
+    child::run(async move {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                tokio::spawn(answer_all(socket));
+                tokio::spawn(on_connection(socket));
             }
         });
         serve_at(address).await
     })
 }
 
-/// Serves one connection: sums the payloads and replies with the sum, and starts, calls and stops tasks.
-async fn answer_all(socket: TcpStream) -> child::Result<()> {
-    let (mut reader, mut writer) = split(socket)?;
-    let (mut sum, mut tasks) = (0, Tasks::default());
-    while let Some(frame) = reader.next().await? {
+/// The server's end of a connection: sums the payloads and replies with the sum, and starts, calls and stops tasks.
+struct Responder {
+    writer: Writer,
+    sum: u64,
+    tasks: Tasks,
+}
+
+impl Responder {
+    fn new(writer: Writer) -> Self {
+        Self {
+            writer,
+            sum: 0,
+            tasks: Tasks::default(),
+        }
+    }
+
+    async fn handle(&mut self, frame: Frame) -> child::Result<()> {
+        let Self { writer, sum, tasks } = self;
         match frame {
-            Frame::Put(payload) => sum += weight(&payload),
-            Frame::Get => writer.put(&Frame::Sum(sum)).await?,
+            Frame::Put(payload) => *sum += weight(&payload),
+            Frame::Get => writer.put(&Frame::Sum(*sum)).await?,
             Frame::Start => writer.put(&Frame::Started(tasks.start())).await?,
             Frame::Ask(task) => {
                 let answer = Frame::Answer(task, tasks.ask(task).await?);
@@ -159,9 +181,23 @@ async fn answer_all(socket: TcpStream) -> child::Result<()> {
                 return Err("an answer sent to the server".into());
             }
         }
+        Ok(())
+    }
+
+    /// Whether answers wait to be written.
+    fn has_answers(&self) -> bool {
+        !self.writer.batch.is_empty()
+    }
+}
+
+async fn answer_all(socket: TcpStream) -> child::Result<()> {
+    let (mut reader, writer) = split(socket)?;
+    let mut responder = Responder::new(writer);
+    while let Some(frame) = reader.next().await? {
+        responder.handle(frame).await?;
         // Requests that arrived together are answered in one write.
-        if !writer.batch.is_empty() && !reader.has_frame() {
-            writer.flush().await?;
+        if responder.has_answers() && !reader.has_frame() {
+            responder.writer.flush().await?;
         }
     }
     Ok(())
