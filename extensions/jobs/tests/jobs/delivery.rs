@@ -218,7 +218,7 @@ fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_act
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_has_a_timeout() {
     for timeout in [None, Some(secs(5))] {
         simulate(async |world| {

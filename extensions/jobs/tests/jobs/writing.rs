@@ -28,7 +28,7 @@ async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_unique_job_snoozes_without_a_failure_and_keeps_its_key() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

@@ -99,7 +99,7 @@ fn a_store_without_rows_advises_the_switch() {
 
 /// Sequence: one kind fills the tables with keys that last a day, so another kind refuses calls even an hour later.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn full_tables_warn_first_and_accept_calls_again_once_keys_are_deleted() {
     seeds(1).max_time(secs(10_000)).run(async |world| {
         let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;

@@ -57,7 +57,7 @@ fn a_send_to_a_mistyped_kind_is_reported_and_can_be_discarded() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_receiver_that_is_down_for_long_fills_the_outbox_and_then_gets_everything() {
     on_each(&[Store::OldDatabase], bank, async |world, node| {
         let (from, to) = (account(&node, "k"), node.keyed::<Account>("late").get("k"));

@@ -169,7 +169,7 @@ fn a_full_inbox_refuses_only_the_calls_that_send_to_it() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn the_tables_refuse_new_request_ids_at_their_limit_until_some_expire() {
     seeds(1).run(async |world| {
         let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;

@@ -161,7 +161,7 @@ fn a_cleared_state_is_not_listed_and_its_actor_still_recognizes_repeats() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_removal_that_races_the_first_send_never_deletes_an_outbox() {
     on_three(seeds(1), async |world, [a, _, c]| {
         let states = c.tables().keyed_states::<Account>("accounts");

@@ -5,7 +5,7 @@ use starlings::store::StateKey;
 use super::*;
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_switch_under_load_fails_no_call_and_keeps_each_message_once_and_in_order() {
     for store in [Store::OldVoters, Store::OldDatabase] {
         seeds(2).run(async |world| {

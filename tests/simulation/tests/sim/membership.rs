@@ -129,7 +129,7 @@ fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
 /// Goal: a host stays a member if only one other host can reach it, and also if only one other host cannot.
 /// Method: first cut all paths of host 0 except those to host 1, and then cut only those to host 1.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn one_friend_is_enough_and_one_accuser_is_not() {
     let mut net = Net::cluster(1, 10, Config::default());
     for other in 2..10 {

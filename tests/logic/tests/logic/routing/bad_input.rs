@@ -31,7 +31,7 @@ fn calls_to_far_more_keys_than_max_actors_fail_with_full() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn calls_to_more_keys_than_the_mailbox_of_the_host_holds_fail_with_errors_that_allow_a_retry() {
     simulate(async |world| {
         let ([a], setup) = (start(&world, ["a"]).await, Setup::default());

@@ -200,7 +200,7 @@ fn a_shard_that_is_being_rebalanced_is_reported_with_its_destination() {
 
 /// The claims to 4,096 shards fill several messages, and the rebalancing removes some of them.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_that_joins_after_a_rebalancing_learns_of_thousands_of_shards() {
     simulate(async |world| {
         let [a, b] = start(&world, ["a", "b"]).await;

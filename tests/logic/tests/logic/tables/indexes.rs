@@ -185,7 +185,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
 /// Sequence: the leader rewrites the rows in key order, so each of the builder's batches contains a row that is about to
 /// change.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
     simulate(async |world| {
         const ROWS: u64 = 5000;

@@ -78,7 +78,7 @@ async fn give_up(node: &Node) {
 
 /// Goal: memory use is no higher after the thousandth failure than after the first.
 #[test]
-#[ignore = "real time"]
+#[ignore = "very slow"]
 fn what_misbehaves_again_and_again_leaves_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         let name = "hard_input::memory::what_misbehaves_again_and_again_leaves_memory_flat";

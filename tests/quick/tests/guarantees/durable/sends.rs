@@ -243,7 +243,7 @@ fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn more_senders_than_one_receiver_can_remember_all_get_through() {
     let count = if cfg!(starlings_long) { 100_000 } else { 4500 };
     seeds(1).run(async |world| {

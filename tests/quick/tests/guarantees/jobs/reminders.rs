@@ -175,7 +175,7 @@ fn a_failed_handler_gets_the_reminder_again() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
     simulate(async |world| {
         let log = Log::default();

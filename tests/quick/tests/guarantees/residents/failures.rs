@@ -76,7 +76,7 @@ fn only_the_residents_of_a_killed_node_restart() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn thousands_of_residents_run_again_after_a_kill() {
     let count = if cfg!(starlings_long) { 5000 } else { 2000 };
     seeds(1).run(async |world| restart_after_a_kill(&world, count).await);

@@ -153,7 +153,7 @@ fn residents_outlast_a_restart_of_their_only_host_child() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_list_of_several_pages_has_each_id_once() {
     seeds(1).run(async |world| {
         LOG.take();

@@ -119,7 +119,7 @@ fn acknowledged_residents_finish_and_stopped_ones_stay_stopped() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn acknowledged_residents_finish_and_stopped_ones_stay_stopped_in_many_runs() {
     seeds(if cfg!(starlings_long) { 12 } else { 6 }).run(run);
 }

@@ -64,7 +64,7 @@ fn the_tree_starts_only_with_a_quorum() {
 
 /// Goal: with 3 voters and 12 pods, a surge of three pods exceeds the 16 replicas, but every started pod can read.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_rollout_keeps_local_reads() {
     seeds(1).allow_nondeterminism().run(async |world| {
         let [a, ..] = world.start(["a", "b", "c"], on_voters).await?;

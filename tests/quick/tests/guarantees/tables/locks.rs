@@ -139,7 +139,7 @@ fn a_lease_runs_out_unless_it_is_extended() {
 /// Goal: each waiter costs the Raft group only one grant and one release, and one node's waiters for a key are served in
 /// order.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn many_waiters_for_one_key_ask_one_after_the_other() {
     simulate(async |world| {
         const WAITERS: u64 = 1500;
