@@ -30,6 +30,7 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("monitor", || Box::pin(local::monitor())),
     ("session", || Box::pin(local::session())),
     ("restart", || Box::pin(services::restart())),
+    ("dynamic_child", || Box::pin(services::dynamic_child())),
     ("group_cast", || Box::pin(services::group_cast())),
     ("cache_write", || Box::pin(services::cache_write())),
     ("keyed_start", || Box::pin(keyed::start())),

@@ -44,6 +44,24 @@ pub(crate) async fn restart() -> Outcome {
     .await
 }
 
+/// A dynamic supervisor starts a child, and later stops it together with the others.
+pub(crate) async fn dynamic_child() -> Outcome {
+    const REPEATS: u64 = 20_000;
+    let node = node().await?;
+    let supervisor = Supervisor::dynamic().start(&node).await?;
+    count_once(REPEATS, async {
+        for _ in 0..REPEATS {
+            supervisor.start_child(spec::<Counter>(())).await?;
+        }
+
+        let stopped = node.monitor(&supervisor);
+        node.stop(&supervisor, ExitReason::Shutdown);
+        assert_eq!(stopped.await.reason, ExitReason::Shutdown);
+        Ok(())
+    })
+    .await
+}
+
 /// A cast to a process group wakes its 100 members. The counts are for one member.
 pub(crate) async fn group_cast() -> Outcome {
     const MEMBERS_LEN: u64 = 100;
