@@ -7,6 +7,7 @@ use starlings_observer::Observer;
 
 use crate::shop::Shop;
 use crate::until;
+use starlings_fixtures::alone;
 use starlings_fixtures::http::{get, statuses};
 
 #[test]
