@@ -1,7 +1,7 @@
 //! Finds the programs under test that belong to other packages: the shell, and some examples.
 //!
 //! Cargo does not build those for a test, so the first call runs cargo, which is quick when nothing has changed.
-//! `STARLINGS_PREBUILT` skips that; `.ci/run` sets it, because other runs of cargo lock the target folder meanwhile.
+//! `STARLINGS_PREBUILT` skips that; `.ci/tests` sets it, because it has built them already.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
