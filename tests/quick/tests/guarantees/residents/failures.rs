@@ -105,26 +105,28 @@ fn each_listed_resident_runs_after_its_starter_was_killed() {
 
 async fn finish_on_both_sides(world: &World, partition_s: u64) -> Fallible {
     let [a, b, c, web] = cluster(world).await?;
-    start_all(&web, 0..45).await?;
+    start_all(&web, 0..60).await?;
     world.partition(&[&a], &[&b, &c, &web]);
     wait(30).await;
-    assert_eq!(alive(), 90);
+    assert_eq!(alive(), 120);
 
     for number in 0..15 {
-        get(&a, number).finish().await?;
+        get(&web, number).finish().await?;
         matches(&web).stop(&id(number + 15)).await?;
+        matches(&a).stop(&id(number + 30)).await?;
+        get(&a, number + 45).finish().await?;
     }
     wait(partition_s).await;
     world.heal();
     wait(60).await;
 
     assert_eq!((alive(), matches(&web).list().await?.len()), (15, 15));
-    assert_scores(&web, 30..45, 0).await
+    assert_scores(&web, 45..60, 0).await
 }
 
 // promise: residents.stop
 #[test]
-fn residents_that_end_on_one_side_of_a_partition_end_on_both() {
+fn a_stop_on_either_side_and_a_finish_on_the_larger_side_end_a_resident() {
     seeds(1).run(async |world| finish_on_both_sides(&world, 20).await);
 }
 
