@@ -158,6 +158,30 @@ fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
 }
 
 #[test]
+fn the_checkpoints_of_the_larger_side_survive_a_partition_and_then_a_kill() {
+    seeds(1).run(async |world| {
+        let [a, b, c, web] = cluster(&world).await?;
+        start_all(&web, 0..30).await?;
+        for number in 0..30 {
+            get(&web, number).add_safely(5).await?;
+        }
+
+        world.partition(&[&a], &[&b, &c, &web]);
+        wait(15).await;
+        for number in 0..30 {
+            get(&web, number).add_safely(7).await?;
+            get(&a, number).add_safely(1000).await?;
+        }
+        world.heal();
+        wait(30).await;
+
+        kill(&world, &b);
+        wait(5).await;
+        assert_scores(&web, 0..30, 12).await
+    });
+}
+
+#[test]
 fn a_frozen_host_only_delays_the_starts_on_other_hosts() {
     seeds(1).run(async |world| {
         let [a, _b, _c, web] = cluster(&world).await?;
