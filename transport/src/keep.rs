@@ -19,10 +19,15 @@ const REDIAL_LOST_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// report it again.
 const REDIAL_UNREACHED_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// The delays before a peer that is kept connected is dialled again.
+/// A session that ends sooner counts as a failed dial, so that a peer which accepts and drops every session is not dialled in
+/// a tight loop. A session with a peer that stalls lasts longer, because it ends only after the heartbeat timeout.
+const SESSION_MIN: Duration = Duration::from_secs(1);
+
+/// The delays before a peer that is kept connected is dialled again. They grow with each failed dial, and start over after a
+/// session that has lasted for a second.
 #[must_use]
 pub fn reconnect() -> Backoff {
-    Backoff::new(Duration::from_millis(100), Duration::from_secs(30))
+    Backoff::new(Duration::from_millis(100), Duration::from_secs(30)).reset_after(SESSION_MIN)
 }
 
 /// Keeps a session with `node` open, until the node is no longer kept connected or this node stops.
