@@ -23,6 +23,8 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: lobby}
 spec:
+  # The sessions and matches are only in memory, and an evicted pod stops before its replacement starts, so a single pod would
+  # lose them all. With three, two pods still have them while one is evicted, so a crash at that time does not lose them either.
   replicas: 3
   # The sessions and matches are only in memory, so an old pod stops only once a new one has them.
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
@@ -39,6 +41,9 @@ spec:
           # Its entry point is the program.
           image: lobby:1
           args: [node]
+          # A pod that uses more memory than it requests is among the first to be evicted under memory pressure, without its grace
+          # period or the disruption budget. Raise the requests to what you measure under load.
+          resources: {requests: {cpu: 250m, memory: 256Mi}}
           securityContext: {readOnlyRootFilesystem: true}
           ports:
             - {name: starlings, containerPort: 4040}

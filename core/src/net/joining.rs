@@ -5,6 +5,9 @@ use starlings_runtime::{Escaped, Node, NodeId};
 
 use crate::working::{NotWorking, NotWorkingKind};
 
+/// Kubernetes lists the pod of a lost machine until that pod is deleted by force.
+const DEAD_PEER_REMEDY: &str = "; if that peer is gone for good, remove its address from discovery (on Kubernetes: `kubectl delete pod NAME --force`)";
+
 /// The gossip seeds and the peers that were passed to `keep_connected`.
 pub(super) struct KnownPeers(pub(super) Vec<KnownPeer>);
 
@@ -43,15 +46,27 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
         return Ok(());
     }
     let refusal = missing.iter().filter_map(refusal).nth(joined);
-    let silent = missing.first().map(|address| format!("no peer answers at {address}"));
-    let why = silent.or_else(|| strategies.iter().find_map(|it| it.error.clone()));
-    let alone = why.filter(|_| joined == 0).map(|why| {
-        NotWorkingKind::Alone.because(format_args!(
-            "this node has joined no peer ({}): start its peers, or correct its discovery settings",
-            Escaped(&why)
-        ))
-    });
-    refusal.or(alone).map_or(Ok(()), Err)
+    if let Some(refusal) = refusal {
+        return Err(refusal);
+    }
+    if joined > 0 {
+        return Ok(());
+    }
+
+    if let Some(address) = missing.first() {
+        return Err(alone(&format!("no peer answers at {address}"), DEAD_PEER_REMEDY));
+    }
+    match strategies.iter().find_map(|strategy| strategy.error.as_ref()) {
+        Some(error) => Err(alone(error, "")),
+        None => Ok(()),
+    }
+}
+
+fn alone(why: &str, further_remedy: &str) -> NotWorking {
+    NotWorkingKind::Alone.because(format_args!(
+        "this node has joined no peer ({}): start its peers, or correct its discovery settings{further_remedy}",
+        Escaped(why)
+    ))
 }
 
 #[cfg(feature = "tables")]

@@ -54,6 +54,7 @@ fn the_lobby_has_no_store_and_no_volumes() {
     let settings = Settings::parse_without_store("lobby", variables_of(manifest)).unwrap();
     checked(manifest, "lobby", &settings);
     assert!(!manifest.contains("volumeMounts"));
+    assert!(manifest.contains("resources: {requests: {cpu: "));
 }
 
 #[test]

@@ -74,6 +74,7 @@ fn a_restarted_voter_that_reaches_no_peer_does_not_work() {
         others.iter().for_each(|other| world.pause(other));
         let node = world.restart(&node).await.unwrap();
         assert_held_back(&node, "has joined no peer").await;
+        assert_held_back(&node, "if that peer is gone for good, remove its address").await;
         others.iter().for_each(|other| world.resume(other));
         heal(&world).await;
         while node.nodes().is_empty() {
