@@ -64,6 +64,9 @@ impl Claim {
     /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim does not wait for that. If the two nodes cannot reach each
     /// other, as in a pause or a partition, it happens when they meet, provided that the newer actor is still running.
     ///
+    /// If the previous owner is a transient child, it has then finished. A permanent child is restarted, and so replaces the newer
+    /// actor if it claims the name in `init`.
+    ///
     /// A claim is newer than all those to the same name that its node has seen. Between other claims, the wall clocks of their
     /// nodes decide, and then the nodes' names.
     ///

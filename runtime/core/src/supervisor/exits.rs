@@ -36,7 +36,9 @@ impl Supervisor {
         let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
         let child = key.and_then(|key| self.id_of(key));
         let has_moved = has_stopped_with_node(pid, reason);
-        if has_moved || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
+        let state = key.and_then(|key| self.driver.state.children().get(key));
+        let is_replaced = state.is_some_and(|state| state.is_replaced_by(reason));
+        if has_moved || is_replaced || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
             let reason = if has_moved { const { &ExitReason::Shutdown } } else { reason };
             tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");
             return;

@@ -7,6 +7,7 @@ mod part;
 mod passivation;
 mod pending;
 mod random_trees;
+mod replaced;
 mod reports;
 mod singletons;
 mod units;

@@ -55,8 +55,12 @@ impl State {
                 self.end_stop(track, key, outbox);
             } else if let Some(key) = operation.starts.pop_front() {
                 operation.starting = Some(key);
+                let is_requested = matches!(operation.purpose, Purpose::StartAgain(_));
                 // The child may be gone, because a temporary child is removed when its group is stopped.
-                if self.children.get(key).is_some() {
+                if let Some(child) = self.children.get_mut(key)
+                    && (is_requested || !child.is_replaced)
+                {
+                    child.is_replaced = false;
                     self.waiting_since = None;
                     self.children.set_status(key, ChildStatus::Starting);
                     return outbox.push(Output::Start { key });
@@ -175,6 +179,15 @@ impl State {
         let Some(operation) = self.tracks.operation_mut(track) else { return };
         let Some(child) = self.children.get_mut(key) else { return };
 
+        // A child that is replaced during `init` is killed if `init` takes too long.
+        if let (Purpose::Restart, SpawnError::InitFailed(reason)) = (operation.purpose, &error)
+            && child.is_replaced_by(reason)
+        {
+            child.is_replaced = true;
+            self.finish_child(key, outbox);
+            return self.advance(now, track, outbox);
+        }
+
         // Decide whether the child is now pending or a standby.
         let is_first = matches!(operation.purpose, Purpose::Init | Purpose::Add(_));
         let pending_pid = if is_first { child.pid_if_starts_pending(&error) } else { None };
@@ -225,6 +238,27 @@ impl State {
                 }
             }
         }
+        self.advance(now, track, outbox);
+    }
+
+    /// Completes a stop. If the stop was for a restart, but the child had been replaced, its exit counts as its own.
+    pub(super) fn on_exited_while_stopping(
+        &mut self,
+        now: Duration,
+        key: ChildKey,
+        pid: AnyPid,
+        reason: ExitReason,
+        outbox: &mut Outbox,
+    ) {
+        let track = self.track_of(key);
+        let is_for_restart =
+            self.tracks.operation(track).is_some_and(|operation| operation.restarts(key));
+        if !is_for_restart || !self.is_replaced(key) {
+            return self.on_stopped(now, key, &pid, outbox);
+        }
+
+        self.children.set_status(key, ChildStatus::Exited { pid: pid.clone(), reason, since: now });
+        self.submit(now, Work::Exited(key, pid), outbox);
         self.advance(now, track, outbox);
     }
 

@@ -15,6 +15,9 @@ pub enum Restart {
     Permanent,
     /// The child is restarted only after an abnormal exit, which is one with a reason other than `Normal` or
     /// `Shutdown`.
+    ///
+    /// A child that exits because a claim with `newest_wins` has taken its name has finished too, unless it is a cluster
+    /// singleton. It is not even restarted with its siblings, because it would then replace the newer actor.
     Transient,
     /// The child is never restarted.
     Temporary,

@@ -97,8 +97,16 @@ impl State {
 
 impl Child {
     /// Makes the child a standby if it exited because of a name conflict, or if it has a cluster name and has lost its saved
-    /// state or its store. In the second case, another instance may have the name too.
+    /// state or its store. In the second case, another instance may have the name too. A replaced child does not wait for
+    /// the name.
     pub(super) fn note_exit(&mut self, reason: &ExitReason) {
+        if self.is_replaced_by(reason) {
+            // The exit can arrive after the report of a stop, when the next instance may already be starting.
+            self.is_replaced |=
+                matches!(self.status, ChildStatus::Running { .. } | ChildStatus::Stopping { .. });
+            return;
+        }
+
         let has_lost_state = self.rules.has_cluster_name && reason.is_of_store();
         if has_lost_state || reason.kind() == ExitReason::NAME_CONFLICT {
             self.standby_attempts = Some(0);
