@@ -181,6 +181,11 @@ impl Schemas {
         self.with_interface(Interface::of::<A>()).saved::<A::Args>(&name)
     }
 
+    /// Adds the type that a kind of residents declares with `Keyed::checkpoints`.
+    pub fn checkpoints<T: Serialize + DeserializeOwned>(self, kind: &str) -> Self {
+        self.saved::<T>(&format!("checkpoints of {kind}"))
+    }
+
     /// Adds a value of a type for which the lock cannot make up its own, such as one with a validated id or a tagged enum.
     ///
     /// `T` must be a whole stored type, argument or reply. Give a sample for each variant, and fill its options and

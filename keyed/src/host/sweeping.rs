@@ -43,6 +43,10 @@ impl Host {
                 self.sweep_residents(shard);
             }
         }
+        if step == 0 {
+            self.check_balance();
+        }
+
         // This also starts a fetch if the node has learned by now that it gets no replica.
         self.sync_records(cx);
         let count = self.table.evict_values(self.rules.idle_bytes_max, self.rules.idle);

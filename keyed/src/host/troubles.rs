@@ -46,7 +46,9 @@ impl Trouble {
             Self::Crash => "a keyed actor crashed",
             // Its state was not handed off. `Keyed::shutdown` and `shutdown_within` allow more time.
             Self::Kill => "killed a keyed actor that did not stop",
-            Self::KeepsFailing => "a resident keeps failing, and is restarted with a backoff",
+            Self::KeepsFailing => {
+                "a resident keeps failing; if the cause is this node, move its residents with `evacuate_keys`"
+            }
             Self::Skew => {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"
             }

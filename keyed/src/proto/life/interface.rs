@@ -41,7 +41,8 @@ pub(crate) struct Check {
     pub(crate) shutdown: Duration,
     /// The `shutdown` time, or less if the node has a deadline.
     pub(crate) patience: Duration,
-    pub(crate) host_stopped_at: Option<Duration>,
+    /// Set if a handler may be killed, because the host stops or the run of a resident is over.
+    pub(crate) must_end_since: Option<Duration>,
     /// `false` while the node's own deadline is far away.
     pub(crate) may_kill: bool,
     pub(crate) is_terminating: bool,

@@ -383,7 +383,7 @@ const fn check() -> Check {
     Check {
         shutdown: SECOND,
         patience: SECOND,
-        host_stopped_at: None,
+        must_end_since: None,
         may_kill: true,
         is_terminating: false,
         is_awaited: false,

@@ -38,11 +38,11 @@ impl Handoff {
         !self.state.lock().pending_replies.is_zero()
     }
 
-    /// Whether the actor has taken any message. Valid while the actor is running or being torn down.
+    /// How many messages the actor has taken. Valid while the actor is running or being torn down.
     #[must_use]
-    pub fn has_taken_messages(&self) -> bool {
+    pub fn taken_messages(&self) -> u64 {
         let actor = self.state.lock().actor();
-        actor.is_some_and(|actor| actor.fill().handled > 0)
+        actor.map_or(0, |actor| actor.fill().handled)
     }
 
     /// Returns how many messages the actor has taken, if it is idle. Returns `None` before it has started, while it is

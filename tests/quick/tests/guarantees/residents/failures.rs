@@ -160,7 +160,7 @@ fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
 #[test]
 fn the_checkpoints_of_the_larger_side_survive_a_partition_and_then_a_kill() {
     seeds(1).run(async |world| {
-        let [a, b, c, web] = cluster(&world).await?;
+        let [a, b, c, web] = cluster_of(&world, declared().checkpoints::<u32>()).await?;
         start_all(&web, 0..30).await?;
         for number in 0..30 {
             get(&web, number).add_safely(5).await?;
