@@ -81,13 +81,16 @@ impl Cache {
         self.sorted(keys.start_bound().cloned(), keys.end_bound().cloned())
     }
 
-    /// How many keys there are.
+    /// Returns the number of entries in the local replica.
+    ///
+    /// Each element of a set and each field of a map is an entry. The number can exceed the length of [`Cache::keys`]: it
+    /// includes keys that are not UTF-8, and entries that have just expired and are about to be dropped.
     #[must_use]
     pub fn len(&self) -> usize {
         self.table.len()
     }
 
-    /// Whether there are no keys.
+    /// Whether [`Cache::len`] is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.table.is_empty()

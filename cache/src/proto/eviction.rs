@@ -1,6 +1,7 @@
 //! Eviction: dropping entries on this node only, because of the size limit or the idle limit.
 //!
-//! An entry is evicted once all other replicas have it, and is then recorded as missing.
+//! An entry is evicted once the other replicas have it, and is then recorded as missing. A lost replica is waited for only
+//! if it has no limit itself.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use super::bound::Limit;
 use super::entry::{Dot, Entry};
 use super::idle::Sweep;
 use super::interface::Outbox;
+use super::peers::Peers;
 use super::store::Store;
 use super::table;
 use super::unsent::{UNSENT_BYTES, Unsent};
@@ -37,21 +39,33 @@ struct Uncounted {
 
 impl Eviction {
     /// Sets the size limit on this node. Beyond it, rarely read entries are evicted here, and stay on other nodes.
-    pub(super) fn limit(&mut self, limit: Limit, store: &mut Store, outbox: &mut Outbox) {
+    pub(super) fn limit(
+        &mut self,
+        limit: Limit,
+        store: &mut Store,
+        peers: &Peers,
+        outbox: &mut Outbox,
+    ) {
         if store.table().bound().is_none() {
             store.context_mut().set_bounded();
             store.table().limit(limit);
             self.uncounted = Some(Uncounted { next: Some(0), hashes: Vec::new() });
-            self.count_some(store, outbox);
+            self.count_some(store, peers, outbox);
         }
     }
 
     /// Does the next step of eviction.
-    pub(super) fn step(&mut self, now: Duration, store: &mut Store, outbox: &mut Outbox) {
-        self.sweep(now, store, outbox);
-        self.count_some(store, outbox);
+    pub(super) fn step(
+        &mut self,
+        now: Duration,
+        store: &mut Store,
+        peers: &Peers,
+        outbox: &mut Outbox,
+    ) {
+        self.sweep(now, store, peers, outbox);
+        self.count_some(store, peers, outbox);
         if self.is_evicting {
-            self.evict(store, outbox);
+            self.evict(store, peers, outbox);
         }
     }
 
@@ -63,7 +77,7 @@ impl Eviction {
     }
 
     /// Counts the next batch of existing entries towards the size limit. The cache can be used between batches.
-    fn count_some(&mut self, store: &mut Store, outbox: &mut Outbox) {
+    fn count_some(&mut self, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
         let Some(Uncounted { mut next, mut hashes }) = self.uncounted.take() else {
             return;
         };
@@ -76,11 +90,11 @@ impl Eviction {
         if next.is_some() || !hashes.is_empty() {
             self.uncounted = Some(Uncounted { next, hashes });
         }
-        self.evict(store, outbox);
+        self.evict(store, peers, outbox);
     }
 
-    /// Drops a batch of the entries that the policy has evicted, once all replicas have them.
-    pub(super) fn evict(&mut self, store: &mut Store, outbox: &mut Outbox) {
+    /// Drops a batch of the entries that the policy has evicted, once the other replicas have them.
+    pub(super) fn evict(&mut self, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
         let table = Arc::clone(store.table());
         let Some(bound) = table.bound() else { return };
         let len_max = store.sizes().log_min;
@@ -90,25 +104,22 @@ impl Eviction {
         self.is_evicting = evicted.len() == at_once;
         // Keys that were written again in the meantime are kept.
         for hash in evicted.into_iter().filter(|hash| !bound.has(*hash)) {
-            self.drop_once_sent(hash, store, outbox);
+            self.drop_once_sent(hash, store, peers, outbox);
         }
         for _ in 0..at_once {
-            let replicas = store.replicas();
-            let floor = |local_index| {
-                replicas.get(local_index).map_or(u64::MAX, |replica| replica.log.floor)
-            };
+            let floor = |local_index| peers.evictable_to(local_index, store.replicas());
             match self.unsent.take(floor, len_max, bytes_max) {
                 Some((hash, _)) if bound.has(hash) => {}
                 Some((hash, true)) => store.evict(hash, outbox),
-                Some((hash, false)) => self.drop_once_sent(hash, store, outbox),
+                Some((hash, false)) => self.drop_once_sent(hash, store, peers, outbox),
                 None => return,
             }
         }
         self.is_evicting = true;
     }
 
-    fn drop_once_sent(&mut self, hash: u64, store: &mut Store, outbox: &mut Outbox) {
-        match unsent_write(store, hash) {
+    fn drop_once_sent(&mut self, hash: u64, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
+        match unsent_write(store, peers, hash) {
             Some(write) => {
                 let bytes = write.key().len() + write.value().len();
                 self.unsent.add(hash, write.dot(), bytes);
@@ -118,12 +129,12 @@ impl Eviction {
     }
 
     /// Evicts idle entries.
-    fn sweep(&mut self, now: Duration, store: &mut Store, outbox: &mut Outbox) {
+    fn sweep(&mut self, now: Duration, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
         let table = Arc::clone(store.table());
         let Some(idle) = table.idle().filter(|_| self.sweep.next <= now) else { return };
         for part in idle.sweep(now, table.len(), &mut self.sweep) {
             for hash in table.unused_in(part) {
-                if unsent_write(store, hash).is_none() {
+                if unsent_write(store, peers, hash).is_none() {
                     store.evict(hash, outbox);
                 }
             }
@@ -137,13 +148,13 @@ pub(super) fn limit_idle(now: Duration, longest: Duration, store: &mut Store) {
     store.table().limit_idle(now, longest);
 }
 
-/// Finds a write of the keys with a hash whose operation is still in the log, because some replica lacks it.
-fn unsent_write(store: &Store, hash: u64) -> Option<Entry> {
+/// Finds a write of the keys with a hash that must be kept for another replica.
+fn unsent_write(store: &Store, peers: &Peers, hash: u64) -> Option<Entry> {
     let current = store.table().find(hash, |entry| table::hash(entry.key()) == hash);
     let others = store.content().others_in(hash, hash).map(|(_, write)| write.clone());
     let is_unsent = |write: &Entry| {
         let Dot { replica, number } = write.dot();
-        store.replicas().get(replica).is_some_and(|it| number > it.log.floor)
+        number > peers.evictable_to(replica, store.replicas())
     };
     current.into_iter().chain(others).find(is_unsent)
 }

@@ -21,7 +21,7 @@ const MISSED_MAX: Duration = Duration::from_secs(10);
 /// The progress of synchronization with one peer since the two replicas met.
 #[derive(Debug, Default)]
 pub(super) struct PeerSync {
-    /// The operations that the peer had when they met.
+    /// The operations that the peer had when they met, or when it heard that this replica had finished its first copy.
     pub(super) goal: Option<Vector>,
     /// If the peer was lost before all of `goal` had arrived, the time until which it is waited for.
     missed_until: Option<Duration>,

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod sets;
+mod versions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -3,6 +3,7 @@
 //!
 //! □ (whole(r) ∧ w ∈ held(p) since before they connected ∧ ¬∃ removal of w → w ∈ held(r)), if r has no size limit
 //! □ (p has confirmed r → seen(p, r) = seen(r, r) ∧ ∀ earlier l on the node of r: seen(p, l) ≥ seen(r, l) at r's start)
+//! □ (whole(r) ∧ a connected p has skipped r while r was copying → seen(r, p) ≥ seen(p, p) at that time)
 //! □ (may_end(r) ∧ r is connected to a replica without a size limit → ∀ w ∈ held(r): ∃ p ≠ r: w ∈ held(p))
 //! At rest, no replica would lose data by closing, so none waits for a transfer that no peer will make.
 
@@ -32,6 +33,8 @@ pub struct CacheAnswers {
     /// For each replica and peer, the writes that the peer held when the two connected.
     met: BTreeMap<(ReplicaId, NodeInstance), Met>,
     left: BTreeSet<(ReplicaId, bool)>,
+    /// For each replica, the latest operation of each peer that the peer could have confirmed without it.
+    skipped: BTreeMap<ReplicaId, BTreeMap<ReplicaId, u64>>,
 }
 
 #[derive(Debug)]
@@ -44,8 +47,8 @@ impl CacheAnswers {
     /// Watches `keys`.
     #[must_use]
     pub fn new(keys: Vec<Text>) -> Self {
-        let (removed, begun, held, met, left) = Default::default();
-        Self { keys, removed, begun, held, met, left }
+        let (removed, begun, held, met, left, skipped) = Default::default();
+        Self { keys, removed, begun, held, met, left, skipped }
     }
 
     fn note(&mut self, at: Duration, node: &Node, events: &[Event]) -> ReplicaId {
@@ -115,6 +118,26 @@ impl CacheAnswers {
             };
             if let Some(name) = met.held.iter().find(is_lacking) {
                 return Err(format!("{me:?} is whole without {name:?} of {peer:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_skipped(&mut self, world: &World<Node>, node: &Node) -> Result<(), String> {
+        let (me, number) = node.latest();
+        for copying in node.cache.copying() {
+            self.skipped.entry(copying).or_default().insert(me.clone(), number);
+        }
+        if !node.cache.is_whole() {
+            return Ok(());
+        }
+
+        for (peer, confirmed) in self.skipped.get(&me).into_iter().flatten() {
+            let is_running =
+                find(world, &peer.instance).is_some_and(|other| other.latest().0 == *peer);
+            let is_connected = is_running && node.connected().contains(&peer.instance);
+            if is_connected && node.cache.seen_of(peer) < *confirmed {
+                return Err(format!("{me:?} is whole without the write {confirmed} of {peer:?}"));
             }
         }
         Ok(())
@@ -192,6 +215,7 @@ impl Invariant<Node> for CacheAnswers {
         }
         self.check_whole(world, node, &me)?;
         self.check_confirmed(world, node)?;
+        self.check_skipped(world, node)?;
         self.check_left(world, node, &me)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_cache::proto::entry::{Dot, Entry};
 use starlings_cache::proto::state::{
-    Event as CacheEvent, Keys, Now, Outbox, Put, Saved, Sizes, State, Unsaved,
+    Event as CacheEvent, Keys, Now, Outbox, Put, PutError, Saved, Sizes, State, Unsaved,
 };
 use starlings_cache::proto::table::PARTS;
 use starlings_cache::proto::{Change, Limit, Load, ReplicaId, with_later};
@@ -39,14 +39,18 @@ pub type Name = (ReplicaId, u64);
 pub enum Command {
     /// Sets a key, with an optional time to live.
     Put(Text, Option<Duration>),
+    /// Sets a key to a value of this many bytes.
+    PutLarge(Text, usize),
+    /// Sets a key with this version.
+    PutVersioned(Text, u64),
     /// Removes a key.
     Remove(Text),
     /// Adds to a counter.
     Count(Text, u32),
     /// Adds 1 to a counter that has a time to live.
     CountFor(Text, Duration),
-    /// Switches to the production sizes. With the simulation's small sizes, a steady load outruns replication.
-    RealSizes,
+    /// Switches to other sizes. With the simulation's small sizes, a steady load outruns replication.
+    Sizes(Sizes),
     /// The program begins to load a key from its database, which has this value.
     BeginLoad(Text, u64),
     /// The program finishes all its loads.
@@ -134,6 +138,8 @@ pub struct Node {
     is_announced: bool,
     /// Whether the cache is being closed.
     pub is_leaving: bool,
+    /// The size of all messages that the node has sent.
+    pub sent_bytes: usize,
 }
 
 /// A load that is in progress.
@@ -291,6 +297,7 @@ impl Node {
                     cache.handle(now.at, KitInput::Refused(to), outbox);
                 });
             } else {
+                self.sent_bytes += bytes.len();
                 outputs.push(Output::Send { to: to.clone(), message: bytes.clone() });
             }
         }
@@ -310,10 +317,39 @@ impl Node {
         Act { key, by: self.latest(), removed, missing, put: None, added: None }
     }
 
-    fn put(&mut self, key: Text, ttl: Option<Duration>, outputs: &mut Outputs) -> Act {
+    /// Returns a value that no other put has, and that has at least `bytes`.
+    fn new_value(&mut self, bytes: usize) -> Text {
         self.puts += 1;
         let NodeInstance { node, incarnation } = self.me.instance();
         let value = format!("{node}#{incarnation}:{}", self.puts);
+        let padding = " ".repeat(bytes.saturating_sub(value.len()));
+        value + &padding
+    }
+
+    /// Makes a versioned write, which must replace exactly the lower versions that are held, and no missing write.
+    fn put_versioned(&mut self, key: Text, version: u64, outputs: &mut Outputs) -> Option<Act> {
+        let is_highest = self.held(&key).values().all(|write| write.stamp().0 < version);
+        let expected = if self.limit.is_some() { Err(PutError::Limited) } else { Ok(is_highest) };
+
+        let value = self.new_value(0);
+        let put = Put { value: value.as_bytes(), form: 0, ttl: None };
+        let act = self.write(key.clone(), outputs, |cache, now, outbox| {
+            assert_eq!(cache.put_versioned(now, key.as_bytes(), version, &put, outbox), expected);
+        });
+        if expected != Ok(true) {
+            return None;
+        }
+        Some(Act { put: Some((value, None)), missing: Vec::new(), ..act })
+    }
+
+    fn put(
+        &mut self,
+        key: Text,
+        bytes: usize,
+        ttl: Option<Duration>,
+        outputs: &mut Outputs,
+    ) -> Act {
+        let value = self.new_value(bytes);
         let put = Put { value: value.as_bytes(), form: 0, ttl };
         let act = self.write(key.clone(), outputs, |cache, now, outbox| {
             cache.put(now, key.as_bytes(), &put, outbox).expect("a short value");
@@ -398,7 +434,9 @@ impl Node {
 
     fn on_command(&mut self, command: Command, outputs: &mut Outputs) {
         let act = match command {
-            Command::Put(key, ttl) => Some(self.put(key, ttl, outputs)),
+            Command::Put(key, ttl) => Some(self.put(key, 0, ttl, outputs)),
+            Command::PutLarge(key, bytes) => Some(self.put(key, bytes, None, outputs)),
+            Command::PutVersioned(key, version) => self.put_versioned(key, version, outputs),
             Command::Remove(key) => {
                 let act = self.write(key.clone(), outputs, |cache, _, outbox| {
                     cache.remove(key.as_bytes(), outbox);
@@ -410,7 +448,7 @@ impl Node {
                 self.count_for(&key, ttl, outputs);
                 None
             }
-            Command::RealSizes => self.set(|node| node.cache.set_sizes(Sizes::default())),
+            Command::Sizes(sizes) => self.set(|node| node.cache.set_sizes(sizes)),
             Command::BeginLoad(key, value) => {
                 let load = self.act(outputs, |cache, now, _| cache.begin_load(now, key.as_bytes()));
                 self.loads.push(Loading { key, value, load, is_outdated: false });
@@ -448,6 +486,7 @@ impl Node {
                 None
             }
             Command::Await(true) => self.act(outputs, |cache, now, outbox| {
+                cache.on_peers_met(now.at);
                 cache.begin_waiting(now.at, outbox);
                 None
             }),
@@ -514,6 +553,7 @@ impl Machine for Node {
             loads: Vec::new(),
             is_announced: false,
             is_leaving: false,
+            sent_bytes: 0,
         }
     }
 

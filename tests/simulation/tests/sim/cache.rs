@@ -1,5 +1,6 @@
 //! The cache under faults, with a workload like that of real programs.
 
+mod costs;
 mod rate_limit;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,12 @@ use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
 /// The number of contended keys that the invariants watch.
 const WATCHED: u64 = 6;
+
+/// The number of keys that are written only with versions. The invariants watch these too.
+const VERSIONED: u64 = 2;
+
+/// The size of a large value, which fills a message.
+const LARGE_BYTES: usize = 500;
 
 /// The number of counters.
 const COUNTERS: u64 = 2;
@@ -61,6 +68,7 @@ impl Programs {
     fn act(&mut self, world: &mut World<Node>, node: usize) {
         let random = &mut self.random;
         let watched = key("k", random.below(WATCHED));
+        let versioned = key("v", random.below(VERSIONED));
         let counter = key("c", random.below(COUNTERS));
         let time = Duration::from_millis(random.below(20_000));
         let mut kinds =
@@ -73,6 +81,7 @@ impl Programs {
         });
         let commands = match kind {
             Some(0) if random.chance(200) => vec![Command::Remove(counter)],
+            Some(0) if random.chance(100) => vec![Command::Remove(versioned)],
             Some(0) => vec![Command::Remove(watched)],
             Some(1) => vec![
                 Command::Count(counter, u32::try_from(random.below(9)).unwrap_or(1)),
@@ -93,6 +102,12 @@ impl Programs {
             }],
             Some(5) if random.chance(300) => vec![Command::Await(random.chance(500))],
             Some(5) => vec![Command::Save],
+            _ if random.chance(200) => {
+                // Versions rise with time, but many arrive out of order.
+                let version = world.now().as_secs() + random.below(10);
+                vec![Command::PutVersioned(versioned, version)]
+            }
+            _ if random.chance(100) => vec![Command::PutLarge(watched, LARGE_BYTES); 5],
             _ if random.chance(150) => vec![Command::Put(watched, Some(time))],
             _ => vec![Command::Put(watched, None)],
         };
@@ -185,6 +200,7 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
     let weather_is_ordered = conditions.ordered;
     let mut world: World<Node> = World::new(label, seed, len, conditions);
     let watched = (0..WATCHED).map(|number| key("k", number));
+    let watched = watched.chain((0..VERSIONED).map(|number| key("v", number)));
     // Watching the bulk keys makes a run three times as slow, so only every fifth seed does.
     let bulk = (0..BULK).map(|number| key("b", number)).filter(|_| seed.is_multiple_of(5));
     world.check(CacheTruth::new(watched.chain(bulk).collect()));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_cache::proto::state::Sizes;
 use starlings_simulation::machines::cache::{Command, Event, Node};
 use starlings_simulation::world::{NetworkConditions, Random, World, run_all, seeds};
 
@@ -25,7 +26,7 @@ fn run(seed: u64) {
     let is_round_robin = random.chance(500);
     let mut world: World<Node> = World::new("rate_limit", seed, len, conditions);
     for node in 0..len {
-        world.command(node, Command::RealSizes);
+        world.command(node, Command::Sizes(Sizes::default()));
     }
     world.run_for(Duration::from_secs(30));
 
