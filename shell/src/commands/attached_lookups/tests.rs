@@ -130,6 +130,22 @@ async fn a_cache_refuses_a_second_scan_while_one_runs() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_listed_key_can_be_pasted_into_cache_get() {
+    let mut lobby = Lobby::start().await;
+    let cache = lobby.a.open_cache("sessions").await.unwrap();
+    let keys = ["", " a b ", "\"a\"", "a\\u0000", "map\0f", "plain", "é\u{7f}\u{202e}\n"];
+    cache.put_all(keys.into_iter().zip(0..)).unwrap();
+    assert_eq!(lobby.column("cache keys sessions", "key").await, keys);
+
+    let text = lobby.text("cache keys sessions").await;
+    assert_eq!(text.lines().count(), 1 + keys.len(), "{text}");
+    for (number, line) in text.lines().skip(1).enumerate() {
+        let (key, _) = line.split_once("  ").unwrap();
+        assert_eq!(lobby.value(&format!("cache get sessions {key}")).await, number, "{key}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn control_characters_in_keys_do_not_reach_the_terminal() {
     let mut lobby = Lobby::start().await;
     let cache = lobby.a.open_cache("sessions").await.unwrap();
