@@ -4,6 +4,7 @@ const REPLACED = 4000, RECONNECT_MS = 1000, LINES_MAX = 200;
 const $ = selector => document.querySelector(selector);
 const element = (tag, properties) => Object.assign(document.createElement(tag), properties);
 const status = text => $('#status').textContent = text;
+const format = scores => Object.entries(scores).map(score => score.join(' ')).join(', ');
 let socket, user;
 
 function send(request) {
@@ -24,10 +25,14 @@ const handlers = {
     if (document.getElementById(id)) return;
     $('#matches').append(element('button', { id, textContent: `Tap! ${players.join(' against ')}`, onclick: () => send({ tap: { id } }) }));
   },
+  scored({ id, scores }) {
+    const button = document.getElementById(id);
+    if (button) button.textContent = `Tap! ${format(scores)}`;
+  },
   // A match can finish twice after a fault, so only its first result is shown.
   finished({ id, scores }) {
     const button = document.getElementById(id);
-    if (button) log(`Result: ${Object.entries(scores).map(score => score.join(' ')).join(', ')}`);
+    if (button) log(`Result: ${format(scores)}`);
     button?.remove();
   },
 };

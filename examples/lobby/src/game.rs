@@ -16,11 +16,23 @@ const SECOND: Duration = Duration::from_secs(1);
 const MATCH_SECONDS: u32 = 10;
 const RESULT_TTL: Duration = Duration::from_secs(3600);
 
+/// The arguments of a match.
 #[derive(Serialize, Deserialize)]
+pub struct Setup {
+    pub id: String,
+    pub players: Vec<String>,
+}
+
+/// The checkpoint of a match.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Progress {
+    scores: Scores,
+    seconds: u32,
+}
+
 pub struct Match {
     id: String,
-    scores: Scores,
-    seconds_left: u32,
+    progress: Progress,
 }
 
 #[derive(Debug)]
@@ -28,49 +40,61 @@ struct Tick;
 
 #[actor(name = "lobby.match")]
 impl Match {
-    /// Continues after a planned move, and begins again after a crash.
-    fn init(id: String, players: Vec<String>, cx: &mut Cx<Self>) -> Self {
+    fn init(setup: Setup, cx: &mut Cx<Self>) -> Result<Self> {
+        let mut progress: Progress = cx.handed_on_or_default()?;
+        for player in setup.players {
+            progress.scores.entry(player).or_insert(0);
+        }
+
         cx.send_every(SECOND, || Tick);
-        let scores = players.into_iter().map(|player| (player, 0)).collect();
-        cx.handed_on().unwrap_or(Self { id, scores, seconds_left: MATCH_SECONDS })
+        Ok(Self { id: setup.id, progress })
     }
 
-    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        let _ = cx.hand_on(self);
+    #[cast]
+    async fn tap(&mut self, player: String, cx: &mut Cx<Self>) -> Result<()> {
+        let Some(score) = self.progress.scores.get_mut(&player) else { return Ok(()) };
+        *score += 1;
+
+        // The players see a score only once it would survive the loss of this node.
+        if cx.checkpoint(&self.progress)?.confirmed().await.is_ok() {
+            let (id, scores) = (self.id.clone(), self.progress.scores.clone());
+            self.tell_players(&Event::Scored { id, scores }, cx);
+        }
+        Ok(())
+    }
+
+    #[info]
+    async fn tick(&mut self, _: Tick, cx: &mut Cx<Self>) -> Result<()> {
+        self.progress.seconds += 1;
+        cx.checkpoint(&self.progress)?;
+        if self.progress.seconds < MATCH_SECONDS {
+            return Ok(());
+        }
+
+        // The cluster forgets the match when it stops, so other nodes should have its result before then.
+        let (id, scores) = (self.id.clone(), self.progress.scores.clone());
+        let results = cx.node().cache(RESULTS)?;
+        results.put_with_ttl(&id, &scores, RESULT_TTL)?;
+        let _ = results.confirm(Confirm::Connected, SECOND).await;
+
+        self.tell_players(&Event::Finished { id, scores }, cx);
+        cx.stop(ExitReason::Normal);
+        Ok(())
     }
 
     /// Receives the state of a second instance, when a node that was frozen or cut off returns.
     #[info]
     fn merge(&mut self, other: HandedOn) -> Result<()> {
-        for (player, score) in other.read::<Self>()?.scores {
-            self.scores.entry(player).and_modify(|own| *own = score.max(*own));
+        for (player, score) in other.read::<Progress>()?.scores {
+            self.progress.scores.entry(player).and_modify(|own| *own = score.max(*own));
         }
         Ok(())
     }
 
-    #[cast]
-    fn tap(&mut self, player: String) {
-        self.scores.entry(player).and_modify(|score| *score += 1);
-    }
-
-    #[info]
-    async fn tick(&mut self, _: Tick, cx: &mut Cx<Self>) -> Result<()> {
-        self.seconds_left = self.seconds_left.saturating_sub(1);
-        if self.seconds_left > 0 {
-            return Ok(());
-        }
-
-        // The cluster forgets the match when it stops, so other nodes should have its result before then.
-        let results = cx.node().cache(RESULTS)?;
-        results.put_with_ttl(&self.id, &self.scores, RESULT_TTL)?;
-        let _ = results.confirm(Confirm::Connected, SECOND).await;
-
-        let finished = Event::Finished { id: self.id.clone(), scores: self.scores.clone() };
-        for player in self.scores.keys() {
+    fn tell_players(&self, event: &Event, cx: &Cx<Self>) {
+        for player in self.progress.scores.keys() {
             // A player who misses the event can still look the result up.
-            let _ = connection_of(cx.node(), player).deliver(finished.clone());
+            let _ = connection_of(cx.node(), player).deliver(event.clone());
         }
-        cx.stop(ExitReason::Normal);
-        Ok(())
     }
 }

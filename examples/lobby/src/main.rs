@@ -14,7 +14,7 @@ use starlings::prelude::*;
 use starlings_runner::{Runner, Stop};
 use tokio::net::TcpListener;
 
-use crate::game::{MATCHES, Match, RESULTS};
+use crate::game::{MATCHES, Match, Progress, RESULTS};
 use crate::web::SESSIONS;
 
 #[tokio::main]
@@ -29,7 +29,7 @@ async fn main() -> Result<ExitCode> {
 }
 
 fn lobby() -> Runner {
-    let matches = Keyed::<Match>::residents().into_child(MATCHES);
+    let matches = Keyed::<Match>::residents().checkpoints::<Progress>().into_child(MATCHES);
     Runner::new("lobby")
         .without_store()
         .configure(|node| node.cache(SESSIONS).cache(RESULTS))

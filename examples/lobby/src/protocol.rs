@@ -21,6 +21,7 @@ pub enum Event {
     Said { from: String, text: String },
     Whispered { from: String, text: String },
     Started { id: String, players: Vec<String> },
+    Scored { id: String, scores: Scores },
     Finished { id: String, scores: Scores },
     Refused { why: String },
 }

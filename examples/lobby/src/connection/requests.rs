@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use starlings::prelude::*;
 
 use super::{Connection, ConnectionMessage, ConnectionMethods as _, connection_of};
-use crate::game::{MATCHES, Match};
+use crate::game::{MATCHES, Match, Setup};
 use crate::protocol::{Event, Request, new_id};
 
 impl Connection {
@@ -40,7 +40,8 @@ impl Connection {
 
 async fn start_match(node: &Node, players: Vec<String>) -> Result<()> {
     let id = new_id();
-    node.keyed::<Match>(MATCHES).start(&id, (id.clone(), players.clone())).await?;
+    let setup = Setup { id: id.clone(), players: players.clone() };
+    node.keyed::<Match>(MATCHES).start(&id, setup).await?;
 
     let started = Event::Started { id, players: players.clone() };
     for player in &players {

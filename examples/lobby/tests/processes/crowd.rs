@@ -1,6 +1,6 @@
 //! Many users, each on a thread, and what they have seen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::thread;
 
@@ -13,6 +13,9 @@ use crate::until;
 
 pub const USERS: usize = 18;
 pub const ROOMS: usize = 3;
+
+/// The scores of one match, by player.
+pub type Scores = BTreeMap<String, u32>;
 
 #[derive(Debug)]
 #[expect(dead_code, reason = "a failing test prints the fields")]
@@ -33,6 +36,8 @@ pub struct Shared {
     pub refusals: Vec<Value>,
     /// The ids of all matches whose start a player has seen.
     pub matches: BTreeSet<String>,
+    /// The scores that a player has last been shown, by the id of the match.
+    pub shown_scores: BTreeMap<String, Scores>,
     /// Each listener with each speaker that it has heard in its room.
     heard: BTreeSet<(usize, String)>,
     whispered_to: BTreeSet<usize>,
@@ -48,6 +53,9 @@ impl Shared {
         } else if let Some(started) = event.get("started") {
             self.matches.insert(started["id"].as_str().unwrap().to_owned());
             self.have_played.insert(user);
+        } else if let Some(scored) = event.get("scored") {
+            let scores = serde_json::from_value(scored["scores"].clone()).unwrap();
+            self.shown_scores.insert(scored["id"].as_str().unwrap().to_owned(), scores);
         } else if let Some(refused) = event.get("refused") {
             self.refusals.push(refused.clone());
         }

@@ -1,16 +1,17 @@
 //! The lobby under load, while its nodes fail and are replaced.
 
-use tokio::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
 
 use starlings_fixtures::secs;
+use tokio::time::Instant;
 
 use crate::browser::Browser;
 use crate::cluster::{Cluster, NODES};
-use crate::crowd::Crowd;
+use crate::crowd::{Crowd, Scores};
 use crate::{http, until};
 
 #[test]
-fn matches_finish_and_users_stay_through_a_kill_a_pause_and_a_rolling_restart() {
+fn matches_keep_their_scores_and_users_stay_through_a_kill_a_pause_and_a_rolling_restart() {
     let mut cluster = Cluster::new();
     cluster.start();
     let crowd = Crowd::start(&cluster);
@@ -21,16 +22,8 @@ fn matches_finish_and_users_stay_through_a_kill_a_pause_and_a_rolling_restart() 
     restart_all(&mut cluster, &crowd);
 
     crowd.lock().is_resting = true;
-    let mut finished = Vec::new();
-    let unfinished = || {
-        let mut ids = Vec::from_iter(crowd.lock().matches.clone());
-        ids.retain(|id| !finished.contains(id));
-        let has_result =
-            |id: &mut _| http::get(&cluster.address(0), &format!("/results/{id}")).0 == 200;
-        finished.extend(ids.extract_if(.., has_result));
-        ids
-    };
-    until(unfinished, Vec::is_empty);
+    let results = await_results(&cluster, &crowd);
+    assert_scores_are_kept(&crowd, &results);
     assert!(crowd.lock().disconnections.is_empty());
     assert!(!cluster.has_made_files());
     assert!(!cluster.log().contains("no handler for this event"));
@@ -56,6 +49,7 @@ fn pause(cluster: &mut Cluster, crowd: &Crowd) {
     let paused_at = Instant::now();
     until(|| paused_at.elapsed(), |time| *time >= secs(15));
 
+    let shown_scores = crowd.lock().shown_scores.clone();
     cluster.signal(node, "-CONT");
     crowd.lock().frozen_node = None;
     cluster.wait_until_ready();
@@ -63,6 +57,9 @@ fn pause(cluster: &mut Cluster, crowd: &Crowd) {
     until(|| connections(cluster, node), |count| *count == 0);
     crowd.wait_until_all_are_served();
     crowd.assert_only_disconnected_from(node);
+
+    // The node was the smaller side when it resumed, so the taps that it confirmed then may not count.
+    crowd.lock().shown_scores = shown_scores;
 }
 
 fn restart_all(cluster: &mut Cluster, crowd: &Crowd) {
@@ -76,6 +73,35 @@ fn restart_all(cluster: &mut Cluster, crowd: &Crowd) {
 
     let refusals = crowd.lock().refusals.clone();
     assert!(refusals.is_empty(), "{refusals:?}");
+}
+
+/// Waits until each match that a player has seen has a result, and returns the results by id.
+fn await_results(cluster: &Cluster, crowd: &Crowd) -> BTreeMap<String, Scores> {
+    let mut results = BTreeMap::new();
+    let unfinished = || {
+        let mut ids = crowd.lock().matches.clone();
+        ids.retain(|id| !results.contains_key(id));
+        for id in &ids {
+            if let (200, scores) = http::get(&cluster.address(0), &format!("/results/{id}")) {
+                results.insert(id.clone(), serde_json::from_str(&scores).unwrap());
+            }
+        }
+        ids
+    };
+    until(unfinished, BTreeSet::is_empty);
+    results
+}
+
+/// Each player taps once, so a result must have every point that was shown, and no point twice.
+fn assert_scores_are_kept(crowd: &Crowd, results: &BTreeMap<String, Scores>) {
+    let shown_scores = crowd.lock().shown_scores.clone();
+    assert!(2 * shown_scores.len() > results.len(), "most matches must have shown a score");
+
+    for (id, shown) in &shown_scores {
+        let result = &results[id];
+        let is_kept = |(player, score): (&String, &u32)| (*score..=1).contains(&result[player]);
+        assert!(shown.iter().all(is_kept), "{id} has shown {shown:?}, but ended with {result:?}");
+    }
 }
 
 /// Chooses among the nodes that have users, so that a fault hits both users and matches.
