@@ -13,16 +13,19 @@ thread_local! {
 
 /// Runs `work` with an empty buffer. `work` may take its content.
 #[inline]
-pub(crate) fn with_buffer<T>(work: impl FnOnce(&mut Envelope) -> T) -> T {
-    BUFFER.with(|buffer| {
-        // A send from within encoding finds the buffer borrowed, and gets a new one.
-        let Ok(mut buffer) = buffer.try_borrow_mut() else {
-            return work(&mut Envelope::default());
-        };
+pub(crate) fn with_buffer<T>(mut work: impl FnMut(&mut Envelope) -> T) -> T {
+    let reused = BUFFER.try_with(|buffer| {
+        let mut buffer = buffer.try_borrow_mut().ok()?;
         buffer.clear();
         let outcome = work(&mut buffer);
         // Memory that the buffer shares with the sender must not be held until the next message.
         buffer.clear();
-        outcome
-    })
+        Some(outcome)
+    });
+
+    match reused {
+        Ok(Some(outcome)) => outcome,
+        // The buffer is borrowed during a send from within encoding, and is gone while the thread exits.
+        Ok(None) | Err(_) => work(&mut Envelope::default()),
+    }
 }

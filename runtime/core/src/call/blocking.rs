@@ -16,6 +16,8 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// # Panics
     /// In async code, because blocking there could stop the callee as well. That includes all handlers of an actor, unless
     /// it has `thread = true`. The call is then not sent.
+    ///
+    /// Like tokio's `block_on`, it may also panic in the destructor of a thread-local. A cast works there.
     #[doc(alias("block_on", "blocking"))]
     #[track_caller]
     pub fn wait(self) -> Result<R, CallError> {

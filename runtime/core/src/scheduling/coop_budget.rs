@@ -16,6 +16,7 @@
 
 use std::cell::Cell;
 use std::future::Future;
+use std::mem::ManuallyDrop;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -24,8 +25,9 @@ use tokio::task::coop::{RestoreOnPending, has_budget_remaining, poll_proceed};
 
 thread_local! {
     /// Dropping this value leaves the running task one unit of its budget. Spending all units one by one takes longer
-    /// than a call, so it is done only once on each thread.
-    static LAST_UNIT: Cell<Option<RestoreOnPending>> = const { Cell::new(None) };
+    /// than a call, so it is done only once on each thread. It owns no memory, so it needs no destructor.
+    static LAST_UNIT: ManuallyDrop<Cell<Option<RestoreOnPending>>> =
+        const { ManuallyDrop::new(Cell::new(None)) };
 }
 
 /// An upper bound on a task's budget units. tokio gives a task 128 units, and stores the number in a byte.
