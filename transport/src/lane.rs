@@ -82,12 +82,21 @@ struct Buffer {
     background_senders: Vec<LaneKey>,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
+    replies: Replies,
     /// The sequence number of the open frame, or of the next frame if none is open.
     seq: u32,
     is_writer_idle: bool,
     /// Whether envelopes are refused with `Idle`, because the session is being closed as idle.
     is_frozen: bool,
     phase: Phase,
+}
+
+/// Where a lane has replies.
+#[derive(Debug, Default)]
+struct Replies {
+    in_buffer: bool,
+    /// In the batch that the writer has taken last.
+    in_batch: bool,
 }
 
 /// Summarizes who sent the buffered envelopes.
@@ -177,6 +186,7 @@ impl Lane {
         }
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
+            buffer.replies.in_buffer |= envelope.is_reply();
         } else if envelope.is_background() {
             buffer.admit_background(sender, envelope.len())?;
         } else {
@@ -326,6 +336,7 @@ impl Lane {
             buffer.end_frame();
             std::mem::swap(&mut buffer.bytes, batch);
             buffer.in_flight = batch.len();
+            buffer.replies.in_batch = std::mem::take(&mut buffer.replies.in_buffer);
             buffer.background_bytes = 0;
             buffer.background_senders.clear();
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
@@ -355,6 +366,11 @@ impl Lane {
     /// The number of accepted casts that the peer has not acknowledged.
     pub(crate) fn unconfirmed_casts(&self) -> u64 {
         self.buffer.lock().casts.count()
+    }
+
+    pub(crate) fn has_unwritten_replies(&self) -> bool {
+        let buffer = self.buffer.lock();
+        buffer.replies.in_buffer || (buffer.replies.in_batch && buffer.in_flight > 0)
     }
 
     /// The bytes that are not written yet.

@@ -88,10 +88,12 @@ pub struct Outgoing {
     streams: OrdMap<u64, Stream>,
     /// Keys of the streams that have something to send, in round-robin order.
     round_robin: VecDeque<u64>,
-    /// The messages that are sent, but not confirmed: the key of each, and whether it is a cast.
-    unconfirmed: OrdMap<u32, (u64, bool)>,
+    /// The messages that are sent, but not confirmed.
+    unconfirmed: OrdMap<u32, Sent>,
     /// The casts that are not confirmed, whether or not they are sent.
     casts: u64,
+    /// The same for replies.
+    replies: u64,
     next_message: u32,
     /// The keys of messages that are partly sent.
     open: OrdSet<u64>,
@@ -122,6 +124,14 @@ struct Message {
     number: u32,
     after: Option<After>,
     bytes: Arc<Envelope>,
+}
+
+/// A message that is sent, but not confirmed.
+#[derive(Debug)]
+struct Sent {
+    key: u64,
+    is_cast: bool,
+    is_reply: bool,
 }
 
 /// The next piece to send: a head, and a part of a message behind it.
@@ -245,6 +255,11 @@ impl Outgoing {
         self.casts
     }
 
+    /// Whether any of the pushed replies is not confirmed.
+    pub(crate) fn has_unconfirmed_replies(&self) -> bool {
+        self.replies > 0
+    }
+
     /// Appends a message to the stream of its key, and creates the stream if necessary. `after` says what the receiver
     /// has to deliver first.
     pub fn push(&mut self, key: u64, after: Option<After>, message: impl Into<Envelope>) {
@@ -253,6 +268,7 @@ impl Outgoing {
         self.next_message = number.wrapping_add(1);
         self.bytes += bytes.len();
         self.casts += u64::from(bytes.is_cast());
+        self.replies += u64::from(bytes.is_reply());
         self.request_bytes += weight_as_request(&bytes);
         let stream = self.streams.entry(key).or_default();
         if stream.messages.is_empty() {
@@ -301,10 +317,11 @@ impl Outgoing {
     /// Handles the confirmation of a message. Returns `false` if no such message is unconfirmed.
     #[must_use]
     pub fn on_delivered(&mut self, number: u32) -> bool {
-        let Some((key, is_cast)) = self.unconfirmed.remove(&number) else {
+        let Some(Sent { key, is_cast, is_reply }) = self.unconfirmed.remove(&number) else {
             return false;
         };
         self.casts -= u64::from(is_cast);
+        self.replies -= u64::from(is_reply);
         if let Some(stream) = self.streams.get_mut(&key) {
             stream.unconfirmed -= 1;
             if stream.unconfirmed == 0 && stream.messages.is_empty() {
@@ -352,7 +369,8 @@ impl Outgoing {
             self.open.remove(&key);
             self.open_bytes -= total;
         }
-        self.unconfirmed.insert(first.number, (key, first.bytes.is_cast()));
+        let sent = Sent { key, is_cast: first.bytes.is_cast(), is_reply: first.bytes.is_reply() };
+        self.unconfirmed.insert(first.number, sent);
         self.request_bytes -= weight_as_request(&first.bytes);
         stream.unconfirmed += 1;
         stream.sent = 0;

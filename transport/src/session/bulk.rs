@@ -161,6 +161,10 @@ impl Bulk {
         self.outgoing.lock().unconfirmed_casts()
     }
 
+    pub(super) fn has_unconfirmed_replies(&self) -> bool {
+        self.outgoing.lock().has_unconfirmed_replies()
+    }
+
     /// The number of bytes that the writer has not taken yet.
     pub(super) fn queued(&self) -> usize {
         self.outgoing.lock().bytes()

@@ -37,6 +37,8 @@ pub struct Envelope {
     is_cast: bool,
     /// See [`Envelope::is_request`].
     is_request: bool,
+    /// See [`Envelope::is_reply`].
+    is_reply: bool,
     /// See [`Envelope::is_background`].
     is_background: bool,
     /// Whether it has a value that only some peers can read: see `wire::by_name`.
@@ -101,6 +103,20 @@ impl Envelope {
     #[inline]
     pub(crate) const fn set_request(&mut self, is_request: bool) {
         self.is_request = is_request;
+    }
+
+    /// Whether this is a reply or a batch of a streamed reply: see
+    /// [`Outlet::holds_replies`](crate::Outlet::holds_replies). Every reply is also a [request](Self::is_request).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_reply(&self) -> bool {
+        self.is_reply
+    }
+
+    #[inline]
+    pub(crate) const fn set_reply(&mut self, is_reply: bool) {
+        self.is_reply = is_reply;
     }
 
     /// Whether this is replication traffic that its sender repeats if it is refused. It must not take the room of casts.
@@ -204,6 +220,7 @@ impl Envelope {
         self.copied.clear();
         self.is_cast = false;
         self.is_request = false;
+        self.is_reply = false;
         self.is_background = false;
         self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {

@@ -11,6 +11,7 @@ mod links;
 mod moving_helpers;
 mod moving_keys;
 mod remote;
+mod replies;
 mod spawns;
 mod streams;
 mod together;
