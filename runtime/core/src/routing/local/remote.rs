@@ -3,6 +3,8 @@
 //! It asks the address's node whenever a router needs an instance, and asks again with a backoff while there is none. So that
 //! node keeps no state for a `Ref`, and an unused `Ref` keeps no session open. That node announces the exit of an instance
 //! that it has named. A router that misses this learns of the exit when its next message is refused or returned.
+//!
+//! A local name outlives an incarnation of its node, but a child does not.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -30,6 +32,7 @@ use crate::remote::wire::Header;
 use crate::routing::address::{Address, Space};
 use crate::routing::reference::{Addressable, Ref};
 use crate::scheduling::BoxFuture;
+use crate::scheduling::first::first;
 
 /// The most addresses without an instance whose latest answer is remembered. A forgotten one is asked for again.
 const VACANCIES_MAX: usize = 16_384;
@@ -90,6 +93,43 @@ impl Node {
 }
 
 impl RemoteLocator {
+    /// Asks the address's node until there is an instance. Returns `None` if that node says that there will be none.
+    async fn search(&self, key: &str) -> Option<Location> {
+        let mut retry = Retry::default();
+        while !self.is_gone(key) {
+            match self.ask(key).await {
+                Ok(location) => {
+                    self.vacancies.lock().remove(key);
+                    return Some(location);
+                }
+                Err(Prospect::Removed) => {
+                    self.note_vacant(key, Prospect::Removed);
+                    break;
+                }
+                Err(prospect) => self.note_vacant(key, prospect),
+            }
+            retry.wait(pending()).await;
+        }
+        None
+    }
+
+    /// Completes once a change of the connected nodes shows that the address is gone. A search may be dialling by then.
+    async fn until_gone(&self, key: &str) {
+        // Subscribe first, so that a goodbye during the check is not missed.
+        let mut events = self.node.node_events();
+        while !self.is_gone(key) {
+            let _ = events.recv().await;
+        }
+    }
+
+    /// Whether the address is a child of an incarnation that has ended.
+    fn has_supervisor_left(&self, key: &str) -> bool {
+        let Some(NodeAddress { node, child: Some(child), .. }) = NodeAddress::parse(key) else {
+            return false;
+        };
+        node.parse().is_ok_and(|host| self.node.has_ended(&host, child.incarnation))
+    }
+
     /// Asks the address's node once. Returns the instance, or else whether there will be one.
     async fn ask(&self, key: &str) -> Result<Location, Prospect> {
         let address = NodeAddress::parse(key).ok_or(Prospect::Removed)?;
@@ -172,20 +212,12 @@ impl Locator for RemoteLocator {
 
     fn locate<'a>(&'a self, key: &'a str, _: Need) -> BoxFuture<'a, Result<Location, RefError>> {
         Box::pin(async move {
-            let mut retry = Retry::default();
-            while !self.is_gone(key) {
-                match self.ask(key).await {
-                    Ok(location) => {
-                        self.vacancies.lock().remove(key);
-                        return Ok(location);
-                    }
-                    Err(Prospect::Removed) => {
-                        self.note_vacant(key, Prospect::Removed);
-                        break;
-                    }
-                    Err(prospect) => self.note_vacant(key, prospect),
-                }
-                retry.wait(pending()).await;
+            let gone = async {
+                self.until_gone(key).await;
+                None
+            };
+            if let Some(location) = first(gone, self.search(key)).await {
+                return Ok(location);
             }
 
             // Spend budget, or a retry loop would never yield.
@@ -219,6 +251,6 @@ impl Locator for RemoteLocator {
     }
 
     fn is_gone(&self, key: &str) -> bool {
-        self.prospect(key) == Some(Prospect::Removed)
+        self.prospect(key) == Some(Prospect::Removed) || self.has_supervisor_left(key)
     }
 }

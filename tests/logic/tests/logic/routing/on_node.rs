@@ -111,6 +111,63 @@ fn a_child_whose_supervisor_is_gone_fails_promptly() {
 }
 
 #[test]
+fn only_a_child_fails_promptly_once_its_node_has_said_goodbye() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (supervisor, child) = hand_out_child(&a, &b).await;
+        let named = b.on(a.name()).get::<Leaf>("leaf");
+        instance_of(&child).await.unwrap();
+
+        // This call waits for a restart when the node shuts down.
+        supervisor.terminate_child("leaf".into()).await.unwrap().unwrap();
+        let waiting = child.echo(child.clone()).send();
+        sleep(secs(3)).await;
+        a.shutdown().await;
+
+        let began = Instant::now();
+        assert_eq!(waiting.await, Err(CallError::NoProc.into()));
+        assert_eq!(instance_of(&child).await, Err(CallError::NoProc.into()));
+        assert_eq!(child.poke(), Err(CastError::NoProc));
+        assert!(began.elapsed() < secs(1));
+
+        assert_eq!(instance_of(&named).await.unwrap_err().kind(), "Unavailable");
+        assert_eq!(named.poke(), Ok(()));
+    });
+}
+
+#[test]
+fn a_child_that_was_in_use_refuses_the_first_cast_after_the_goodbye() {
+    simulate(async |world| {
+        let [a, b] = cluster(&world, ["a", "b"]).await;
+        let (_, child) = hand_out_child(&a, &b).await;
+        instance_of(&child).await.unwrap();
+        child.poke().unwrap();
+
+        a.shutdown().await;
+        sleep(secs(1)).await;
+        assert_eq!(child.poke(), Err(CastError::NoProc));
+        assert_eq!(instance_of(&child).await, Err(CallError::NoProc.into()));
+    });
+}
+
+#[test]
+fn a_child_is_awaited_while_its_node_is_only_unreachable() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
+        let (_, child) = hand_out_child(&a, &b).await;
+        let instance = instance_of(&child).await.unwrap();
+
+        world.partition(&[&a], &[&b]);
+        b.monitor(&instance).await;
+        assert_eq!(instance_of(&child).await.unwrap_err().kind(), "Unavailable");
+
+        world.heal();
+        sleep(DEADLINE).await;
+        assert_eq!(instance_of(&child).await, Ok(instance));
+    });
+}
+
+#[test]
 fn only_a_name_follows_the_restart_of_its_node() {
     simulate(async |world| {
         let [a, b] = mesh(&world, ["a", "b"], |builder| builder).await;
