@@ -34,7 +34,7 @@ pub enum KeyedError {
     )]
     Full(NodeId),
     /// The actor failed to start. Messages to its key fail with this error for 1 s, and the next message after that
-    /// tries to start it again. It is also the error of a message to a resident that does not exist, or that backs off.
+    /// tries to start it again. It is also the error of a message to a resident that [does not exist](Self::is_no_resident), or that backs off.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
     /// `keep`, `release`, `start` or `stop` took effect on the node that hosts the key, but no other node confirmed the change in time.
@@ -100,6 +100,16 @@ impl KeyedError {
                 !matches!(error, CastError::BadMessage(_) | CastError::TooLarge { .. })
             }
         }
+    }
+
+    /// Whether no resident has the id that was addressed: it was never started, has finished, or was stopped. An HTTP handler
+    /// would answer with 404.
+    ///
+    /// This is `false` for a resident that exists, but fails to start or cannot be reached.
+    #[doc(alias("is_not_found", "NoResident"))]
+    #[must_use]
+    pub fn is_no_resident(&self) -> bool {
+        matches!(self, Self::Start(error) if error.is_no_resident())
     }
 
     /// Returns the name of the variant. For `Call` and `Cast`, returns the name of the inner error's variant.

@@ -64,3 +64,10 @@ impl Cache {
         Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
     }
 }
+
+/// The error of reading or updating a counter as another type than `i64`.
+pub(super) fn wrong_type(type_name: &str) -> CacheError {
+    CacheError::BadValue(format!(
+        "the key holds a counter, which must be read as `i64` instead of `{type_name}`"
+    ))
+}

@@ -62,7 +62,7 @@ impl<A: Actor> Via<A> {
     /// and calls that instead. While the owner's node is draining, the wait is extended by the call's timeout.
     ///
     /// # Errors
-    /// `NoProc` if there is no successor, and any other [`CallError`] of the call.
+    /// `NoProc` if there is no successor, `BadMessage` if the owner has another type, and any other [`CallError`] of the call.
     ///
     /// # Cancel safety
     /// When the future is dropped, a call that was sent may still be carried out.
@@ -87,7 +87,10 @@ impl<A: Actor> Via<A> {
             }
             match call.await {
                 // The call was not handled, so it is safe to retry.
-                Err(CallError::NoProc) => refused_by = Some(pid),
+                Err(CallError::NoProc) => {
+                    self.address.check_type(pid.any()).map_err(CallError::BadMessage)?;
+                    refused_by = Some(pid);
+                }
                 answer => return answer,
             }
         }

@@ -23,6 +23,7 @@ pub enum RefError {
     #[error("no actor accepted the call to {} in time: {}", Escaped(.0), likely_cause(.0))]
     Unavailable(String),
     /// Two nodes have declared the keyed actor type differently, or the caller expects another actor type.
+    /// If the actor of a cluster name has another type and runs on another node, the error is `Call(BadMessage)` instead.
     #[error("the actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
@@ -31,6 +32,7 @@ pub enum RefError {
     )]
     Full(NodeId),
     /// The keyed actor failed to start. Calls fail with this error for 1 s, and the next call after that tries again.
+    /// It is also the error of a call to a resident that [does not exist](Self::is_no_resident).
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
     /// The call was sent, and has failed.
@@ -47,6 +49,16 @@ impl RefError {
             Self::BadAddress(_) | Self::Mismatch(_) => false,
             Self::Call(error) => error.is_retry_safe(),
         }
+    }
+
+    /// Whether no resident has the id that was addressed: it was never started, has finished, or was stopped. An HTTP handler
+    /// would answer with 404.
+    ///
+    /// This is `false` for a resident that exists, but fails to start or cannot be reached.
+    #[doc(alias("is_not_found", "NoResident"))]
+    #[must_use]
+    pub fn is_no_resident(&self) -> bool {
+        matches!(self, Self::Start(error) if error.is_no_resident())
     }
 
     /// Returns the name of the variant. For `Call`, returns the name of the inner error's variant.

@@ -5,12 +5,14 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use super::adapter::{Adapter, AdapterOf};
 use super::{Implements, Referent};
 use crate::actor::Actor;
 use crate::actor::lifecycle::Core;
 use crate::message::erased::{ActorType, RemoteMethods};
+use crate::pid::AnyPid;
 use crate::remote::delivery::EncodedMessage;
 use crate::remote::evolving::Resolved;
 
@@ -107,6 +109,16 @@ impl ActorType {
                 resolved: method_list.resolve(cast)?,
             })
         })
+    }
+
+    /// Fails if `pid` is a running local actor that does not [accept](Self::accepts) the messages of this type.
+    pub(crate) fn check_receiver(&self, pid: &AnyPid) -> Result<(), String> {
+        let Some(cell) = pid.home().local_cell(pid.serial()) else { return Ok(()) };
+        let record = Arc::clone(&cell).into_record();
+        if record.is_some_and(|record| record.actor_type().accepts(self)) {
+            return Ok(());
+        }
+        Err(self.mismatch(cell.core()))
     }
 
     /// Explains that an actor does not [accept](Self::accepts) the messages of this type.
