@@ -3,8 +3,8 @@
 //! The key is the name of the collection, a zero byte, and the element. A zero byte within the name is replaced by 0xFF,
 //! which never occurs in UTF-8, so the keys of two collections cannot overlap.
 //!
-//! The entry of a set's element has no value, and its form (type tag) is that of the element. Earlier builds pass that
-//! form on without using it, and write the form 0, which is read unchecked.
+//! The entry of a set's element has no value, and its form (type tag) is that of the element. An element that a release
+//! up to 0.1.2 has inserted has the form 0, which is read unchecked.
 
 use std::fmt;
 use std::marker::PhantomData;

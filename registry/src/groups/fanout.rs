@@ -40,7 +40,7 @@ impl Cast<'_> {
             return Ok(());
         }
         let body = (self.scope, self.group, self.method, Bytes::new(self.payload));
-        // The check goes last, where earlier builds ignore it.
+        // The check goes last, because it was appended to the format.
         let body = (body, Bytes::new(self.check.0));
         cast(node, &to.node, FANOUT, Batch::of(CAST, Need::Required, &body))
     }
@@ -82,7 +82,7 @@ struct Received {
     group: Key,
     method: MethodKey,
     payload: ByteBuf,
-    /// Follows the other fields, unless the sender is an earlier build.
+    /// Follows the other fields, and is decoded separately.
     #[serde(skip)]
     check: ByteBuf,
 }

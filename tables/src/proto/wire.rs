@@ -470,8 +470,7 @@ pub(super) struct Transaction<'a> {
     pub(super) is_retry: bool,
 }
 
-/// The byte after a write whose transaction has conflicted before. It does not change what the write does, and release 0.1.2
-/// ignores it.
+/// The byte after a write whose transaction has conflicted before. It does not change what the write does.
 pub const RETRY: u8 = 1;
 
 impl<'a> Transaction<'a> {

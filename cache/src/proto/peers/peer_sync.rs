@@ -27,7 +27,7 @@ pub(super) struct PeerSync {
     missed_until: Option<Duration>,
     /// Whether the peer was told that all of `goal` has arrived.
     pub(super) is_told: bool,
-    /// Whether the peer has all that this replica had, or `None` if it runs an earlier build that does not say.
+    /// Whether the peer has all that this replica had, or `None` if it has not reported that.
     has_met: Option<bool>,
     /// Whether the peer is to be sent the full list of retired replicas.
     pub(super) wants_past: bool,
