@@ -8,7 +8,7 @@ use syn::spanned::Spanned as _;
 use syn::{Ident, Result, Type};
 
 use crate::expand::variant_of;
-use parse::{Field, Host, Role, Variant};
+use parse::{Field, Host, Role, Variant, is_named_reply};
 
 pub(crate) fn hosted(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let host = parse::host(options, item)?;
@@ -35,7 +35,7 @@ pub(crate) fn hosted(options: TokenStream, item: TokenStream) -> Result<TokenStr
                 arguments: #rt::interop::generated::Arguments<#actor>,
                 __starlings_cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<Self> {
-                #rt::interop::Guest::start(::core::option::Option::None, #actor, arguments, __starlings_cx).await.map(Self)
+                #rt::interop::Guest::start(::core::option::Option::None, #actor {}, arguments, __starlings_cx).await.map(Self)
             }
 
             #(#methods)*
@@ -59,34 +59,51 @@ pub(crate) fn hosted(options: TokenStream, item: TokenStream) -> Result<TokenStr
     })
 }
 
-/// Generates the checks of the types that are sent. They precede the host, so that their errors come first.
-fn checks(host: &Host) -> Option<TokenStream> {
-    host.options.name.as_ref()?;
+/// Generates the checks of the actor and of the fields. They precede the host, so that their errors come first.
+fn checks(host: &Host) -> TokenStream {
     let (rt, actor) = (&host.options.runtime, &host.actor);
+    let is_named = host.options.name.is_some();
 
-    let mut checks = TokenStream::new();
-    if host.options.spawnable {
+    let size = quote_spanned!(actor.span()=> [(); ::core::mem::size_of::<#actor>()]);
+    let mut checks = quote_spanned!(actor.span()=> generated::check_no_fields::<#size>(););
+    if is_named && host.options.spawnable {
         let arguments = quote_spanned!(actor.span()=> generated::Arguments<#actor>);
         checks.extend(quote_spanned!(actor.span()=> generated::check_arguments::<#arguments>();));
     }
-    for variant in host.variants.iter().filter(|variant| !variant.is_local) {
+
+    for variant in &host.variants {
         let conditions = &variant.conditions;
         for field in &variant.fields {
-            let check = match &field.role {
-                Role::Value(ty) | Role::Port(ty) => quote!(generated::check_field::<#ty>();),
-                Role::Address(_) => continue,
-            };
-            checks.extend(quote!(#(#conditions)* #check));
+            let check = field_checks(field, is_named && !variant.is_local);
+            checks.extend(quote!(#(#conditions)* { #check }));
         }
     }
 
-    Some(quote! {
-        #[allow(unused_imports, reason = "there may be nothing to check")]
+    quote! {
+        #[allow(unused_imports, reason = "there may be no field to check")]
         const _: () = {
-            use #rt::interop::generated;
+            use #rt::interop::generated::{self, Plain as _};
             #checks
         };
-    })
+    }
+}
+
+fn field_checks(Field { role, ty: written, .. }: &Field, is_sent: bool) -> TokenStream {
+    let at = Span::call_site().located_at(written.span());
+    match role {
+        Role::Value(ty) if is_sent => quote_spanned! {at=>
+            generated::check_no_alias(&generated::Written::<#ty>::ALIAS);
+            generated::check_field::<#ty>();
+        },
+        Role::Port(answer) => {
+            let mut checks = quote!(generated::check_port::<#written>(););
+            if is_sent {
+                checks.extend(quote!(generated::check_field::<#answer>();));
+            }
+            checks
+        }
+        Role::Value(_) | Role::Address(_) => TokenStream::new(),
+    }
 }
 
 /// Generates the host's method for a variant.
@@ -99,6 +116,9 @@ fn method(host: &Host, variant: &Variant) -> TokenStream {
     let mut conversions = Vec::new();
     for Field { name, role, .. } in &variant.fields {
         match role {
+            Role::Value(ty) if is_named_reply(ty) => {
+                parameters.push(quote!(#name: #rt::interop::generated::Same<#ty>));
+            }
             Role::Value(ty) => parameters.push(quote!(#name: #ty)),
             Role::Address(ty) => {
                 let address = address_type(host, ty);

@@ -10,6 +10,17 @@ impl Core {
         self.note(Milestone::Closing, Milestone::JoinedGroup);
     }
 
+    #[cfg(feature = "ractor")]
+    pub(crate) fn note_stopped_by_owning_ref(&self) {
+        self.milestones.record(Milestone::StoppedByOwningRef);
+        self.note_closing();
+    }
+
+    #[cfg(feature = "ractor")]
+    pub(crate) fn is_stopped_by_owning_ref(&self) -> bool {
+        self.milestones.has(Milestone::StoppedByOwningRef)
+    }
+
     /// Whether the actor is on its way to an exit, however long that takes.
     pub(crate) fn is_exiting(&self) -> bool {
         self.milestones.has(Milestone::Closing) || self.stage() >= Stage::Decided

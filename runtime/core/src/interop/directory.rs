@@ -21,6 +21,8 @@ pub(super) struct Directory<A: Referable, M>(Mutex<Entries<A, M>>);
 struct Entries<A: Referable, M> {
     addresses: HashMap<ActorId, Ref<A>>,
     relays: HashMap<Ref<A>, KnownRelay<M>>,
+    /// The running ractor actors, by the pids of their hosts.
+    guests: HashMap<Ref<A>, ActorRef<M>>,
     /// The oldest comes first.
     exited: VecDeque<ActorId>,
 }
@@ -55,6 +57,7 @@ impl<A: Referable, M: Message> Directory<A, M> {
             Self(Mutex::new(Entries {
                 addresses: HashMap::new(),
                 relays: HashMap::new(),
+                guests: HashMap::new(),
                 exited: VecDeque::new(),
             }))
         })
@@ -68,7 +71,17 @@ impl<A: Referable, M: Message> Directory<A, M> {
         self.0.lock().relay_to(address)
     }
 
+    pub(super) fn guest_at(&self, address: &Ref<A>) -> Option<ActorRef<M>> {
+        self.0.lock().guests.get(address).cloned()
+    }
+
     pub(super) fn add_guest(self: Arc<Self>, address: Ref<A>, actor: &ActorRef<M>) -> Entry {
+        self.0.lock().guests.insert(address.clone(), actor.clone());
+        self.add_owner(address, actor)
+    }
+
+    /// Adds an actor that stands for a pid, but is not the relay that the users of that address share.
+    pub(super) fn add_owner(self: Arc<Self>, address: Ref<A>, actor: &ActorRef<M>) -> Entry {
         self.0.lock().addresses.insert(actor.get_id(), address);
         Entry { directory: self, id: actor.get_id(), is_remembered: true }
     }
@@ -104,6 +117,7 @@ impl<A: Referable, M: Message> Directory<A, M> {
 impl<A: Referable, M: Message> AnyDirectory for Directory<A, M> {
     fn on_exited(&self, id: ActorId, is_remembered: bool) {
         let mut entries = self.0.lock();
+        entries.remove_guest(id);
         if !is_remembered {
             return entries.remove(id);
         }
@@ -122,6 +136,14 @@ impl<A: Referable, M: Message> Entries<A, M> {
         let relay = self.relays.get(address)?;
         let is_open = relay.actor.get_status() < ActorStatus::Draining;
         if is_open || relay.is_final { Some(relay.actor.clone()) } else { None }
+    }
+
+    fn remove_guest(&mut self, id: ActorId) {
+        if let Some(address) = self.addresses.get(&id)
+            && self.guests.get(address).is_some_and(|guest| guest.get_id() == id)
+        {
+            self.guests.remove(address);
+        }
     }
 
     fn remove(&mut self, id: ActorId) {

@@ -21,6 +21,12 @@ pub(super) const STOPPED: &str = "Stopped";
 /// The text with which ractor's `drain` stops an actor.
 pub(super) const DRAINED: &str = "Drained";
 
+/// ractor's text for a kill.
+pub(super) const KILLED: &str = "killed";
+
+/// The text that stands for [`ExitReason::Shutdown`].
+pub(super) const SHUTDOWN: &str = "shutdown";
+
 /// Its only message says that the actor has exited. ractor delivers supervision events first, so a known reason wins.
 pub(super) struct Keeper<M> {
     pub(super) node: Node,
@@ -54,10 +60,10 @@ impl<M: Message> Keeper<M> {
     fn reason_of_stop(&self, why: Option<&str>) -> ExitReason {
         match why {
             None | Some("normal") => ExitReason::Normal,
-            Some("shutdown") => ExitReason::Shutdown,
+            Some(SHUTDOWN) => ExitReason::Shutdown,
             Some(DRAINED) => self.drained.clone(),
-            // ractor's own texts for a kill, and for a task that its runtime dropped.
-            Some("killed" | "actor_task_cancelled") => ExitReason::Killed,
+            // The second is ractor's text for a task that its runtime has dropped.
+            Some(KILLED | "actor_task_cancelled") => ExitReason::Killed,
             Some(text) => ExitReason::custom(STOPPED, text),
         }
     }

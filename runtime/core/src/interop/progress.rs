@@ -1,10 +1,12 @@
 //! What a host knows of its ractor actor: whether that has handled the host's message, and why it has exited.
 
+use std::future::poll_fn;
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Poll, Waker};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use ractor::{ActorProcessingErr, SpawnErr};
 use tokio::sync::Notify;
 
@@ -25,6 +27,8 @@ pub(super) struct Progress<M> {
 pub(super) struct State<M> {
     pub(super) given: Given<M>,
     pub(super) end: Option<ExitReason>,
+    /// Wakes the host, which waits for every message.
+    host: Option<Waker>,
 }
 
 /// The latest message that the host has given to ractor.
@@ -38,7 +42,7 @@ pub(super) enum Given<M> {
 impl<M> Progress<M> {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self {
-            state: Mutex::new(State { given: Given::Handled, end: None }),
+            state: Mutex::new(State { given: Given::Handled, end: None, host: None }),
             changed: Notify::new(),
             work: Arc::default(),
             has_panicked: AtomicBool::new(false),
@@ -63,14 +67,23 @@ impl<M> Progress<M> {
         if matches!(state.given, Given::Running) {
             state.given = Given::Handled;
         }
-        drop(state);
-
         self.work.finish();
-        self.changed.notify_waiters();
+        self.announce(state);
     }
 
     pub(super) fn on_exited(&self, reason: ExitReason) {
-        self.state.lock().end = Some(reason);
+        let mut state = self.state.lock();
+        state.end = Some(reason);
+        self.announce(state);
+    }
+
+    fn announce(&self, mut state: MutexGuard<'_, State<M>>) {
+        let host = state.host.take();
+        drop(state);
+
+        if let Some(host) = host {
+            host.wake();
+        }
         self.changed.notify_waiters();
     }
 
@@ -92,6 +105,21 @@ impl<M> Progress<M> {
             }
             changed.await;
         }
+    }
+
+    /// Like [`Progress::until`], but cheaper. Only one task can wait in this way.
+    pub(super) fn until_as_host<T>(
+        &self,
+        check: impl Fn(&State<M>) -> Option<T>,
+    ) -> impl Future<Output = T> {
+        poll_fn(move |task| {
+            let mut state = self.state.lock();
+            if let Some(found) = check(&state) {
+                return Poll::Ready(found);
+            }
+            state.host = Some(task.waker().clone());
+            Poll::Pending
+        })
     }
 
     /// Returns the exit reason of an actor that ractor reports as failed.

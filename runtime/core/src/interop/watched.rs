@@ -1,25 +1,32 @@
 //! The wrapper around a hosted ractor actor, which tells the host when a handler begins, finishes or panics.
 
 use std::any::type_name;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr, RactorErr, SupervisionEvent};
 
 use super::directory::Entry;
 use super::progress::Progress;
-use super::work::Tracked;
+use super::roster::{self, Listed};
+use crate::actor::cell::ActorRecord;
 use crate::diagnostics::problems::Loss;
 use crate::node::Node;
+
+/// How long `post_stop` may take if an `owning_ref` waits for it. Whoever else stops a host has a time limit of its own.
+const OWNED_POST_STOP_MAX: Duration = Duration::from_secs(30);
 
 /// Passes every call on to `actor`.
 pub(super) struct Watched<T: Actor> {
     actor: T,
     node: Node,
+    host: Arc<dyn ActorRecord>,
     progress: Arc<Progress<T::Msg>>,
     keeper: ActorRef<()>,
     entry: OnceLock<Entry>,
-    _tracked: Tracked,
+    _listed: Listed,
 }
 
 /// Enters an actor into the directory. That must precede `pre_start`, which may put `myself` into a message.
@@ -37,11 +44,12 @@ impl<T: Actor> Watched<T> {
     pub(super) fn new(
         actor: T,
         node: Node,
+        host: Arc<dyn ActorRecord>,
         progress: Arc<Progress<T::Msg>>,
         keeper: ActorRef<()>,
     ) -> Self {
-        let tracked = progress.work.track(&node);
-        Self { actor, node, progress, keeper, entry: OnceLock::new(), _tracked: tracked }
+        let listed = roster::add_guest(&node, Arc::clone(&progress.work));
+        Self { actor, node, host, progress, keeper, entry: OnceLock::new(), _listed: listed }
     }
 
     fn begin(&self) -> PanicGuard<'_> {
@@ -97,6 +105,7 @@ impl<T: Actor> Actor for Watched<T> {
         myself: ActorRef<T::Msg>,
         args: Arguments<T>,
     ) -> Result<T::State, ActorProcessingErr> {
+        self.progress.work.set_actor(myself.get_cell());
         if let Some(register) = args.register {
             self.entry.get_or_init(|| register(&myself));
         }
@@ -120,7 +129,17 @@ impl<T: Actor> Actor for Watched<T> {
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
         let _guard = self.begin();
-        self.finish(self.actor.post_stop(myself, state).await)
+        let mut stopping = pin!(self.actor.post_stop(myself, state));
+
+        // The owner may ask after the actor has begun to stop.
+        loop {
+            if let Ok(outcome) = tokio::time::timeout(OWNED_POST_STOP_MAX, &mut stopping).await {
+                return self.finish(outcome);
+            }
+            if self.host.core().is_stopped_by_owning_ref() {
+                return Err(format!("`post_stop` took longer than {OWNED_POST_STOP_MAX:?}").into());
+            }
+        }
     }
 
     async fn handle(
@@ -149,6 +168,8 @@ impl<T: Actor> Actor for Watched<T> {
         event: SupervisionEvent,
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
+        let Some(event) = self.progress.work.filter_event(event).await else { return Ok(()) };
+
         let _guard = self.begin();
         self.finish(self.actor.handle_supervisor_evt(myself, event, state).await)
     }

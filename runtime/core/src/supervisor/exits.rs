@@ -48,7 +48,10 @@ impl Supervisor {
         let record = key.and_then(|key| self.records.get(&key));
         let subject = record.map_or("child exited", |record| &record.spec.type_name);
         if let Some(line) = cx.node().admit_log_line(subject) {
-            tracing::info!(%node, %supervisor, child, %pid, %reason, omitted = line.omitted, "child exited");
+            let is_temporary =
+                record.is_none_or(|record| record.spec.restart == Restart::Temporary);
+            let advice = if is_temporary { None } else { reason.advice_on_restart() };
+            tracing::info!(%node, %supervisor, child, %pid, %reason, advice, omitted = line.omitted, "child exited");
         }
         let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) else { return };
         if pid.is_local() {

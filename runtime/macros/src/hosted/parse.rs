@@ -7,14 +7,16 @@ use syn::parse::{ParseStream, Parser as _};
 use syn::{Attribute, Data, DeriveInput, Error, Fields, Ident, Path, Result, Token, Type, parse2};
 
 use crate::hidden::hidden_by;
-use crate::parse::{Options, take_local, type_argument, without_underscores};
+use crate::parse::{Options, last_segment, take_local, type_argument, without_underscores};
 
-const USAGE: &str = "name the ractor actor first, which must be a unit struct: #[hosted(Till, name = \"shop.till\")]";
+const USAGE: &str = "name the ractor actor first, which must be a struct without fields: #[hosted(Till, name = \"shop.till\")]";
+
+const PORT: &str = "RpcReplyPort";
 
 pub(super) struct Host {
     /// The message type, without the attributes of this macro.
     pub(super) item: DeriveInput,
-    /// The ractor actor, as a type and as a value.
+    /// The ractor actor, a struct without fields.
     pub(super) actor: Path,
     pub(super) ident: Ident,
     pub(super) options: Options,
@@ -41,6 +43,7 @@ pub(super) struct Field {
     pub(super) member: Option<Ident>,
     /// The name of the method's argument, which the schema uses too.
     pub(super) name: Ident,
+    pub(super) ty: Type,
     pub(super) role: Role,
 }
 
@@ -101,7 +104,11 @@ impl Variant {
 /// Splits the options into the ractor actor and the rest.
 fn split_options(input: ParseStream<'_>) -> Result<(Path, TokenStream)> {
     let usage = |error: Error| Error::new(error.span(), USAGE);
-    let actor = input.call(Path::parse_mod_style).map_err(usage)?;
+    let actor: Path = input.parse().map_err(usage)?;
+    if actor.segments.iter().any(|segment| !segment.arguments.is_none()) {
+        let help = "write the host yourself with `interop::Guest`: #[hosted] cannot create a generic actor";
+        return Err(Error::new_spanned(actor, help));
+    }
     if !input.is_empty() {
         input.parse::<Token![,]>().map_err(usage)?;
     }
@@ -129,7 +136,11 @@ impl Reader<'_> {
         let mut attributes: Vec<_> = attrs.iter().filter(named("doc")).cloned().collect();
         attributes.extend(attrs.extract_if(.., |attr| attr.path().is_ident("evolve")));
 
-        let mut ports = written.iter().filter(|field| answer_type(&field.ty).is_some());
+        // `Reply<T>` is a common alias of the port. Beside a port, it is a type of the program.
+        let has_port = written.iter().any(|field| type_argument(&field.ty, PORT).is_some());
+        let port_name = if has_port { PORT } else { "Reply" };
+        let mut ports =
+            written.iter().filter(|field| type_argument(&field.ty, port_name).is_some());
         let second_port = ports.nth(1);
         if let Some(port) = second_port
             && !is_local
@@ -143,13 +154,13 @@ impl Reader<'_> {
         let mut fields = Vec::new();
         for (index, field) in written.iter().enumerate() {
             let ty: Type = parse2(replace_self(field.ty.to_token_stream(), self.message))?;
-            let role = match (answer_type(&ty), type_argument(&ty, "ActorRef")) {
+            let role = match (type_argument(&ty, port_name), type_argument(&ty, "ActorRef")) {
                 (Some(answer), _) if second_port.is_none() => Role::Port(answer.clone()),
                 (_, Some(message)) if is_sent => Role::Address(message.clone()),
                 _ => Role::Value(ty.clone()),
             };
             let name = argument_name(field.ident.as_ref(), index);
-            fields.push(Field { member: field.ident.clone(), name, role });
+            fields.push(Field { member: field.ident.clone(), name, ty, role });
         }
 
         let is_tuple = matches!(written, Fields::Unnamed(_));
@@ -158,9 +169,9 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the `T` of a port. `#[actor]` takes any `Reply<T>` for its own, so an alias of that name counts as a port too.
-fn answer_type(ty: &Type) -> Option<&Type> {
-    type_argument(ty, "RpcReplyPort").or_else(|| type_argument(ty, "Reply"))
+/// Whether `#[actor]` would take the type for its own `Reply`.
+pub(super) fn is_named_reply(ty: &Type) -> bool {
+    last_segment(ty).is_some_and(|segment| segment.ident == "Reply")
 }
 
 /// Returns the field's own name if `#[actor]` accepts it, and otherwise one with its position.
@@ -258,6 +269,7 @@ mod tests {
                 "answer through one port",
             ),
             (quote!(Till), quote!(impl Till {}), "put #[hosted] on the enum"),
+            (quote!(Till<u8>, name = "till"), plain.clone(), "write the host yourself"),
             (quote!(name = "till"), plain.clone(), "name the ractor actor first"),
             (quote!(Till, durable = true), plain, "remove this option"),
         ] {

@@ -2,8 +2,11 @@
 
 mod actors;
 mod addresses;
+mod clerk;
 mod failures;
 mod over_tcp;
+mod owning;
+mod parity;
 mod placement;
 mod stopping;
 
@@ -18,6 +21,7 @@ use starlings::{NodeBuilder, until};
 use starlings_testing::World;
 
 use self::actors::{HostedEcho, HostedTill, HostedWideScreen, Packing, TALLY, TillMsg};
+use self::clerk::{CLERKS, HostedClerk, RECORD};
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -27,6 +31,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 fn with_types(builder: NodeBuilder) -> NodeBuilder {
     builder
         .spawnable::<HostedTill>()
+        .spawnable::<HostedClerk>()
         .spawnable::<HostedEcho>()
         .spawnable::<HostedWideScreen>()
         .spawnable::<Packing>()
@@ -44,6 +49,7 @@ fn on_two_nodes_with(drain_time: Duration, case: impl AsyncFn(&World, Node, Node
             tally.stopped.store(0, SeqCst);
             tally.tills.lock().clear();
         });
+        drop((RECORD.take(), CLERKS.take()));
 
         let start = async move |builder| with_types(builder).drain_within(drain_time).start().await;
         let [a, b] = world.start(["a", "b"], start).await?;

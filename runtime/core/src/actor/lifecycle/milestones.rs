@@ -12,6 +12,9 @@ pub(crate) enum Milestone {
     JoinedGroup = 1 << 2,
     /// The actor takes no more messages.
     Closing = 1 << 3,
+    /// An `interop::owning_ref` has asked the actor to stop or to drain.
+    #[cfg(feature = "ractor")]
+    StoppedByOwningRef = 1 << 6,
 }
 
 #[derive(Default)]

@@ -1,14 +1,33 @@
 //! A call that waits for room as a waiting cast does, for a sender that queues its casts and calls together.
 
-use std::future::pending;
+use std::future::{pending, ready};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{PendingRefCall, RefCall};
+use super::RefCall;
+use super::sent::{Answering, Begun};
 use crate::actor::Actor;
+use crate::error::reference::RefError;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::proto::retry::POLL_INTERVAL;
 use crate::remote::backpressure::ReceiverKey;
-use crate::routing::router::{Instance, Mode};
+use crate::routing::router::{Instance, Mode, Router};
 use crate::routing::sent_calls::SentCall;
+
+/// A call that has been sent, or has a place in its router's queue.
+pub(crate) struct RelayedCall<R> {
+    /// A task must poll this, because later messages may wait behind the call.
+    pub(crate) answer: Answering<R>,
+    is_given_up: Arc<AtomicBool>,
+}
+
+impl<R> RelayedCall<R> {
+    /// Tells the handler that nobody waits for the answer. Unlike dropping the call, this does not make the actor skip it.
+    pub(crate) async fn give_up(self) -> Result<R, RefError> {
+        self.is_given_up.store(true, Ordering::Relaxed);
+        self.answer.await
+    }
+}
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// Waits until the call can follow the earlier casts, and sends it without a deadline. A full mailbox does not refuse it.
@@ -16,8 +35,10 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     pub(crate) async fn send_with_backpressure(
         mut self,
         is_awaited: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> PendingRefCall<R> {
-        let Ok(router) = self.target.router(ActorType::of::<A>()) else { return self.send() };
+    ) -> RelayedCall<R> {
+        let Ok(router) = self.target.router(ActorType::of::<A>()) else {
+            return self.relay(Router::note_sent_call);
+        };
 
         match &router.mode {
             // A call without a deadline would overtake the casts that a full mailbox holds up.
@@ -28,7 +49,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             }
             // It would wait for ever for the first member of a group.
             Mode::Pool(_) if !router.context.locator.has_candidates(&router.key) => {
-                return self.send();
+                return self.relay(Router::note_sent_call);
             }
             Mode::Pool(_) => {}
             Mode::Fixed(_) => {
@@ -45,6 +66,15 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         }
 
         self.target = self.target.without_deadline();
-        self.send_as(|_| SentCall::relayed(Box::new(is_awaited)))
+        self.relay(|_| SentCall::relayed(Box::new(is_awaited)))
+    }
+
+    fn relay(self, note: impl FnOnce(&Router) -> SentCall) -> RelayedCall<R> {
+        let is_given_up = Arc::<AtomicBool>::default();
+        let answer: Answering<R> = match self.begin(note, Arc::clone(&is_given_up)) {
+            Begun::Running { rest, .. } => rest,
+            Begun::Ended(answer) => Box::pin(ready(answer)),
+        };
+        RelayedCall { answer, is_given_up }
     }
 }

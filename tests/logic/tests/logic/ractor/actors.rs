@@ -13,7 +13,7 @@ use starlings::interop::{self, Guest};
 use starlings::prelude::*;
 use tokio::time::sleep;
 
-type Done<T = ()> = Result<T, ActorProcessingErr>;
+pub(super) type Done<T = ()> = Result<T, ActorProcessingErr>;
 
 /// How long one piece of work takes.
 const WORK_TIME: Duration = Duration::from_millis(10);
@@ -44,7 +44,7 @@ fn note_work() {
 }
 
 /// Panics without printing.
-fn jam() -> ! {
+pub(super) fn jam() -> ! {
     std::panic::resume_unwind(Box::new("jammed"))
 }
 
@@ -70,6 +70,8 @@ pub(super) enum TillMsg {
     Fail,
     Quit,
     Drain,
+    /// Casts to itself without waiting, until the count is zero.
+    Spin(u32),
     /// Casts to itself for ever.
     Loop,
     /// Passes the count to the partner, who passes it back.
@@ -137,7 +139,11 @@ impl Actor for Till {
                 sleep(WORK_TIME).await;
                 myself.cast(TillMsg::Booked(Arc::default()))?;
             }
-            TillMsg::Booked(_) | TillMsg::Countdown(0) | TillMsg::Rally(0, _) => note_work(),
+            TillMsg::Booked(_)
+            | TillMsg::Countdown(0)
+            | TillMsg::Spin(0)
+            | TillMsg::Rally(0, _) => note_work(),
+            TillMsg::Spin(left) => myself.cast(TillMsg::Spin(left - 1))?,
             TillMsg::Rally(left, partner) => {
                 sleep(WORK_TIME).await;
                 partner.cast(TillMsg::Rally(left - 1, myself))?;

@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::actors::*;
 use super::{
-    MINUTE, SECOND, far_till, on_two_nodes, on_two_nodes_with, reported, singleton, stopped, worked,
+    MINUTE, Outcome, SECOND, far_till, on_two_nodes, on_two_nodes_with, reported, singleton,
+    stopped, worked,
 };
 
 #[test]
@@ -58,6 +59,26 @@ fn a_drained_actor_may_cast_to_itself() {
         assert_eq!((worked(), stopped()), (100, 1));
         Ok(())
     });
+}
+
+/// Goal: time that passes while tokio keeps an actor waiting does not make it look idle.
+#[tokio::test]
+async fn a_drain_waits_for_an_actor_that_has_no_thread() -> Outcome {
+    let node = Node::local().await?;
+    let hog = tokio::spawn(async {
+        loop {
+            let began = Instant::now();
+            while began.elapsed() < Duration::from_micros(1500) {}
+            tokio::task::yield_now().await;
+        }
+    });
+
+    let pid = node.spawn::<HostedTill>(0).await?;
+    pid.spin(3000)?;
+    assert_eq!(node.drain(&pid, 10 * MINUTE).await, ExitReason::Shutdown);
+    assert_eq!((worked(), reported(&node, "Discarded")), (1, 0));
+    hog.abort();
+    Ok(())
 }
 
 #[test]

@@ -1,0 +1,190 @@
+//! The ractor actor behind an `ActorRef`. It converts messages for its outbox, and takes the hosted actor's place in ractor's
+//! supervision tree.
+
+use std::any::type_name;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Waker};
+
+use ractor::actor::messages::BoxedState;
+use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SupervisionEvent};
+
+use super::directory::Directory;
+use super::keeper::{KILLED, SHUTDOWN, STOPPED};
+use super::outbox::Outbox;
+use super::relay::{Protocol, Relay};
+use super::watch::{end_with_pid, signal_until_gone};
+use super::{courier, roster};
+use crate::diagnostics::problems::Problem;
+use crate::drain::FROM_OWNING_REF;
+use crate::links::signal::Signal;
+use crate::panics::catch_panic;
+use crate::pid::AnyPid;
+use crate::reason::ExitReason;
+use crate::scheduling::first::first;
+
+pub(super) struct Inlet<M: Protocol> {
+    pub(super) relay: Relay<M>,
+    /// The actor that is stopped, drained and killed with this relay.
+    pub(super) owned: Option<AnyPid>,
+}
+
+impl<M: Protocol> Inlet<M> {
+    fn outbox(&self) -> &Arc<Outbox<M::Host>> {
+        &self.relay.outbox
+    }
+
+    /// Passes a holder's `stop` or `drain` on to the owned actor, and returns that actor's exit reason.
+    async fn stop_owned(&self, myself: &ActorCell, pid: &AnyPid) -> ExitReason {
+        let Outbox { node, lifeline, .. } = &**self.outbox();
+        let drain = Signal::Drain { reason: FROM_OWNING_REF };
+        if was_stopped(myself) {
+            // The stop overrides the drain, which then only tells the host who is asking.
+            let stop = Signal::Stop { reason: ExitReason::Normal };
+            return signal_until_gone(node, pid, &[stop, drain]).await;
+        }
+
+        lifeline.until_sent().await;
+        signal_until_gone(node, pid, &[drain]).await
+    }
+
+    /// Gives the relay's supervisor the exit reason of the hosted actor. Returns the result of `post_stop`.
+    fn exit_with(&self, myself: &ActorCell, reason: &ExitReason) -> Result<(), ActorProcessingErr> {
+        let is_owner = self.owned.is_some();
+        let text = match reason {
+            ExitReason::Normal => None,
+            ExitReason::Shutdown => Some(SHUTDOWN),
+            reason if reason.kind() == STOPPED => reason.message(),
+            // Programs rely on the failures that `actor_ref` reports, so only an owner reports them as ractor does.
+            ExitReason::Killed if is_owner => Some(KILLED),
+            ExitReason::Error(why) | ExitReason::Panic(why) if is_owner => {
+                return Err(why.as_str().into());
+            }
+            ExitReason::Killed
+            | ExitReason::NoProc
+            | ExitReason::NoConnection
+            | ExitReason::Panic(_)
+            | ExitReason::Error(_)
+            | ExitReason::Custom { .. } => return Err(reason.to_string().into()),
+        };
+
+        // The relay was drained, so ractor's own event would say "Drained".
+        if let Some(supervisor) = myself.try_get_supervisor() {
+            let (state, text) = (Some(BoxedState::new(())), text.map(str::to_owned));
+            myself.notify_supervisor(SupervisionEvent::ActorTerminated(
+                myself.clone(),
+                state,
+                text,
+            ));
+            myself.unlink(supervisor);
+        }
+        Ok(())
+    }
+
+    /// Gives the hosted actor an event of something that is linked under the relay. Events cannot travel to other nodes.
+    async fn pass_on(&self, event: SupervisionEvent) {
+        let Outbox { node, to, .. } = &**self.outbox();
+        let described = event.to_string();
+        if let Some(guest) = Directory::<M::Host, M>::of(node).guest_at(to)
+            && courier::deliver(&guest, event).await
+        {
+            return;
+        }
+
+        let what = "a supervision event for an `ActorRef` did not reach its actor: link children to the actor's `myself`";
+        let (kind, why) = (type_name::<M::Host>(), format!("{to}: {described}"));
+        node.report_problem(Problem::loss("RactorEvent", kind, &why).described(what));
+        if let Some(line) = node.admit_log_line(what) {
+            tracing::warn!(node = %node.name(), kind, ?why, omitted = line.omitted, "{what}");
+        }
+    }
+}
+
+/// Whether `post_stop` runs because of `stop`, and not of `drain`. ractor tells that only by refusing a second `stop`.
+fn was_stopped(myself: &ActorCell) -> bool {
+    let stopping = pin!(myself.stop_and_wait(None, None));
+    stopping.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+}
+
+impl<M: Protocol> Drop for Inlet<M> {
+    /// ractor runs no hook for a kill. An owner that has started and has no end was killed.
+    fn drop(&mut self) {
+        let Some(pid) = self.owned.take() else { return };
+        let Outbox { node, lifeline, .. } = &**self.outbox();
+        if lifeline.work.actor().is_none() || lifeline.end().is_some() {
+            return;
+        }
+
+        // If the relay is dropped with its runtime, this task never runs, and the actor lives on.
+        let sender = node.clone();
+        node.run(async move {
+            signal_until_gone(&sender, &pid, &[Signal::Kill]).await;
+        });
+    }
+}
+
+#[cfg_attr(feature = "async-trait", ractor::async_trait)]
+impl<M: Protocol> Actor for Inlet<M> {
+    type Msg = M;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<M>, (): ()) -> Result<(), ActorProcessingErr> {
+        let Outbox { node, lifeline, listed, .. } = &**self.outbox();
+        lifeline.work.set_actor(myself.get_cell());
+        listed.get_or_init(|| roster::add_relay(node, Arc::clone(lifeline)));
+        Ok(())
+    }
+
+    /// ractor links an actor after `pre_start`, and would not link one that has ended by then.
+    async fn post_start(&self, _: ActorRef<M>, (): &mut ()) -> Result<(), ActorProcessingErr> {
+        end_with_pid::<M>(self.outbox());
+        Ok(())
+    }
+
+    async fn handle(
+        &self,
+        _: ActorRef<M>,
+        message: M,
+        (): &mut (),
+    ) -> Result<(), ActorProcessingErr> {
+        self.outbox().lifeline.work.begin();
+        match catch_panic(|| message.relay(&self.relay)) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => self.outbox().report_unsent("", error),
+            Err(panic) => self.outbox().report_panic(&panic),
+        }
+        Ok(())
+    }
+
+    async fn handle_supervisor_evt(
+        &self,
+        _: ActorRef<M>,
+        event: SupervisionEvent,
+        (): &mut (),
+    ) -> Result<(), ActorProcessingErr> {
+        let work = &self.outbox().lifeline.work;
+        if let Some(event) = work.filter_event(event).await {
+            work.begin();
+            self.pass_on(event).await;
+        }
+        Ok(())
+    }
+
+    async fn post_stop(&self, myself: ActorRef<M>, (): &mut ()) -> Result<(), ActorProcessingErr> {
+        let lifeline = &self.outbox().lifeline;
+        if let Some(reason) = lifeline.end() {
+            return self.exit_with(&myself, reason);
+        }
+        let Some(pid) = &self.owned else { return Ok(()) };
+
+        let reason = first(self.stop_owned(&myself, pid), lifeline.until_ended()).await;
+        lifeline.end_with(reason.clone());
+
+        // Unless the actor has failed meanwhile, the supervisor hears the reason that the holder has given.
+        let has_stopped =
+            matches!(reason, ExitReason::Normal | ExitReason::Shutdown | ExitReason::NoProc)
+                || reason.kind() == STOPPED;
+        if has_stopped { Ok(()) } else { self.exit_with(&myself, &reason) }
+    }
+}
