@@ -67,7 +67,7 @@ pub async fn entry(
 
     let key = key.as_bytes();
     let parts = Parts { dot: Dot::NONE, stamp: Stamp(0), form, end: None, key, value: &bytes };
-    Ok(Some(CacheEntry(Entry::new(&parts, &mut Vec::new()))))
+    Ok(Some(CacheEntry(Entry::new(&parts))))
 }
 
 async fn ask<T: DeserializeOwned>(

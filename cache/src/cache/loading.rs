@@ -229,7 +229,7 @@ impl Cache {
                     let stamp = Stamp::default();
                     let end = None;
                     let parts = Parts { dot, stamp, form, end, key, value: &bytes };
-                    let entry = CacheEntry(Entry::new(&parts, &mut Vec::new()));
+                    let entry = CacheEntry(Entry::new(&parts));
                     loading.outcome.send_replace(Some(Ok(entry)));
                     return Ok(value);
                 };

@@ -95,7 +95,12 @@ impl Table {
     /// The entry of a key.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Entry> {
-        let hash = hash(key);
+        self.lookup(hash(key), key)
+    }
+
+    /// Like [`Table::get`], for a caller that has the hash of the key.
+    #[inline]
+    pub(super) fn lookup(&self, hash: u64, key: &[u8]) -> Option<Entry> {
         let found = self.part(hash).read().find(hash, |entry| entry.key() == key).cloned();
         let bound = self.bound.get();
         let idle = self.idle.get();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Writer;
 use crate::proto::clock::Stamp;
 use crate::proto::entry::{Dot, Entry, Parts, Period, SHARE, Share};
-use crate::proto::interface::{Now, Outbox, PutError};
+use crate::proto::interface::{Now, Outbox, PutError, check_sizes};
 use crate::proto::log::Extent;
 use crate::proto::table::hash;
 
@@ -44,7 +44,8 @@ impl Writer<'_> {
         self.expire_shares(now.at, hash, outbox);
         let read = self.store.table().get(key);
         let current = read.as_ref().filter(|entry| !entry.is_over(now.at));
-        self.check(key, &[], current.is_none())?;
+        check_sizes(key, &[])?;
+        self.check_room(current.is_none())?;
         if current.is_some_and(|entry| !entry.is_share()) {
             return Ok(None);
         }
@@ -65,7 +66,7 @@ impl Writer<'_> {
         let begun = Share { begun: dot.number, ..Share::default() };
         let share = Share { added, ..own.as_ref().map_or(begun, Entry::share) };
         let parts = Parts { dot, stamp, form: SHARE, end, key, value: &share.to_bytes(period) };
-        let new = Entry::new(&parts, &mut self.store.scratch);
+        let new = Entry::new(&parts);
         self.change(hash, &[gone], vec![new], outbox);
         Ok(Some(self.store.content.sum_of(hash, key)))
     }

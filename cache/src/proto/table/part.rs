@@ -163,7 +163,7 @@ mod tests {
         let key = number.to_be_bytes();
         let dot = Dot { replica: 0, number };
         let parts = Parts { dot, stamp: Stamp(0), form: 0, end: None, key: &key, value: &[] };
-        Entry::new(&parts, &mut Vec::new())
+        Entry::new(&parts)
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_cache::proto::entry::{Dot, Entry};
+use starlings_cache::proto::entry::{Dot, Entry, Unstamped};
 use starlings_cache::proto::state::{
     Event as CacheEvent, Keys, Now, Outbox, Put, PutError, Saved, Sizes, State, Unsaved,
 };
@@ -334,7 +334,8 @@ impl Node {
         let value = self.new_value(0);
         let put = Put { value: value.as_bytes(), form: 0, ttl: None };
         let act = self.write(key.clone(), outputs, |cache, now, outbox| {
-            assert_eq!(cache.put_versioned(now, key.as_bytes(), version, &put, outbox), expected);
+            let new = Unstamped::new(key.as_bytes(), &put).expect("a short value");
+            assert_eq!(cache.put_versioned(now, new, version, outbox), expected);
         });
         if expected != Ok(true) {
             return None;

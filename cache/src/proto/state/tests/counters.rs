@@ -133,7 +133,7 @@ fn a_count_does_not_read_the_shares_of_other_replicas() {
             let share =
                 shares.iter().find(|share| share.dot().replica != state.store.me()).unwrap();
             let altered = Share { added: 1000, ..share.share() };
-            state.store.alter_share(share.with_share(altered, &mut Vec::new()));
+            state.store.alter_share(share.with_share(altered));
         });
         assert_eq!(net.count("a", "k", 1), 102);
     }
