@@ -74,7 +74,8 @@ impl Match {
         // The cluster forgets the match when it stops, so other nodes should have its result before then.
         let (id, scores) = (self.id.clone(), self.progress.scores.clone());
         let results = cx.node().cache(RESULTS)?;
-        results.put_with_ttl(&id, &scores, RESULT_TTL)?;
+        let taps: u32 = scores.values().sum();
+        results.put_versioned_with_ttl(&id, taps.into(), &scores, RESULT_TTL)?;
         let _ = results.confirm(Confirm::Connected, SECOND).await;
 
         self.tell_players(&Event::Finished { id, scores }, cx);
