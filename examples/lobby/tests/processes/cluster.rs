@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::{Command, Stdio};
 
-use starlings_fixtures::{COOKIE, free_address};
+use starlings_fixtures::free_address;
 use tempfile::TempDir;
 
 use crate::programs::Process;
@@ -11,6 +11,8 @@ use crate::{http, local, until};
 
 pub const NODES: [u16; 3] = [0, 1, 2];
 const TOKEN: &str = "the-token-of-the-observer";
+/// A short cookie would cause a warning.
+const COOKIE: &str = "the-cookie-of-the-lobby";
 
 pub struct Cluster {
     pub port: u16,
@@ -91,6 +93,12 @@ impl Cluster {
 
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    }
+
+    /// The warnings and errors in the log, from the byte `start` on.
+    pub fn warnings_from(&self, start: usize) -> Vec<String> {
+        let is_warning = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
+        self.log()[start..].lines().filter(is_warning).map(str::to_owned).collect()
     }
 
     fn process(&mut self, node: u16) -> &mut Option<Process> {

@@ -1,45 +1,38 @@
 //! The lobby under load, while its nodes fail and are replaced.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use starlings_fixtures::secs;
 use tokio::time::Instant;
 
 use crate::browser::Browser;
 use crate::cluster::{Cluster, NODES};
-use crate::crowd::{Crowd, Scores};
-use crate::{http, until};
+use crate::crowd::Crowd;
+use crate::results::{assert_scores_are_kept, await_results};
+use crate::until;
 
 #[test]
-fn matches_keep_their_scores_and_users_stay_through_a_kill_a_pause_and_a_rolling_restart() {
+fn matches_keep_their_scores_and_users_stay_through_a_pause_a_kill_and_a_rolling_restart() {
     let mut cluster = Cluster::new();
     cluster.start();
     let crowd = Crowd::start(&cluster);
     crowd.wait_until_all_are_served();
 
-    kill(&mut cluster, &crowd);
     pause(&mut cluster, &crowd);
+    kill(&mut cluster, &crowd);
+    let log_start = cluster.log().len();
     restart_all(&mut cluster, &crowd);
 
     crowd.lock().is_resting = true;
     let results = await_results(&cluster, &crowd);
     assert_scores_are_kept(&crowd, &results);
     assert!(crowd.lock().disconnections.is_empty());
+    // A host counts residents for a while before it warns, so this is checked last.
+    let warnings = cluster.warnings_from(log_start);
+    assert!(warnings.is_empty(), "the rolling restart has caused warnings: {warnings:#?}");
     assert!(!cluster.has_made_files());
     assert!(!cluster.log().contains("no handler for this event"));
 
     let Some(browser) = Browser::open(&cluster.observer_url()) else { return };
     browser.shows("#summary", &["Connected and healthy"]);
-}
-
-fn kill(cluster: &mut Cluster, crowd: &Crowd) {
-    let node = node_with_most_matches(cluster);
-    cluster.kill(node);
-    crowd.wait_until_all_are_served();
-
-    cluster.start();
-    crowd.wait_until_all_are_served();
-    crowd.assert_only_disconnected_from(node);
 }
 
 fn pause(cluster: &mut Cluster, crowd: &Crowd) {
@@ -62,6 +55,22 @@ fn pause(cluster: &mut Cluster, crowd: &Crowd) {
     crowd.lock().shown_scores = shown_scores;
 }
 
+fn kill(cluster: &mut Cluster, crowd: &Crowd) {
+    let node = node_with_most_matches(cluster);
+    let log_start = cluster.log().len();
+    cluster.kill(node);
+    let lost = "residents started again here because their node was lost";
+    until(
+        || cluster.warnings_from(log_start),
+        |lines| lines.iter().any(|line| line.contains(lost)),
+    );
+    crowd.wait_until_all_are_served();
+
+    cluster.start();
+    crowd.wait_until_all_are_served();
+    crowd.assert_only_disconnected_from(node);
+}
+
 fn restart_all(cluster: &mut Cluster, crowd: &Crowd) {
     crowd.lock().refusals.clear();
     for node in NODES {
@@ -73,35 +82,6 @@ fn restart_all(cluster: &mut Cluster, crowd: &Crowd) {
 
     let refusals = crowd.lock().refusals.clone();
     assert!(refusals.is_empty(), "{refusals:?}");
-}
-
-/// Waits until each match that a player has seen has a result, and returns the results by id.
-fn await_results(cluster: &Cluster, crowd: &Crowd) -> BTreeMap<String, Scores> {
-    let mut results = BTreeMap::new();
-    let unfinished = || {
-        let mut ids = crowd.lock().matches.clone();
-        ids.retain(|id| !results.contains_key(id));
-        for id in &ids {
-            if let (200, scores) = http::get(&cluster.address(0), &format!("/results/{id}")) {
-                results.insert(id.clone(), serde_json::from_str(&scores).unwrap());
-            }
-        }
-        ids
-    };
-    until(unfinished, BTreeSet::is_empty);
-    results
-}
-
-/// Each player taps once, so a result must have every point that was shown, and no point twice.
-fn assert_scores_are_kept(crowd: &Crowd, results: &BTreeMap<String, Scores>) {
-    let shown_scores = crowd.lock().shown_scores.clone();
-    assert!(2 * shown_scores.len() > results.len(), "most matches must have shown a score");
-
-    for (id, shown) in &shown_scores {
-        let result = &results[id];
-        let is_kept = |(player, score): (&String, &u32)| (*score..=1).contains(&result[player]);
-        assert!(shown.iter().all(is_kept), "{id} has shown {shown:?}, but ended with {result:?}");
-    }
 }
 
 /// Chooses among the nodes that have users, so that a fault hits both users and matches.

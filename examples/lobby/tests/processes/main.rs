@@ -21,6 +21,7 @@ mod faults;
 mod launcher;
 mod page;
 mod requests;
+mod results;
 
 use programs::has;
 use starlings_fixtures::http;
