@@ -3,6 +3,10 @@
 //!
 //! `.ci/upgrade` builds the node of that release, names it in `STARLINGS_PREVIOUS_LEDGER`, and turns on the feature `upgrade`.
 
+mod cache;
+mod notebook_nodes;
+mod residents;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
