@@ -5,17 +5,20 @@
 //! - The winner's instance is a *stand-in*, which began with nothing when the loser was lost. It restarts from the state.
 //!
 //! The loser sends a last note after what each of its residents has left, which ends both cases.
+//!
+//! If the winner is lost meanwhile, its successor starts from the winner's checkpoint, and gets the loser's state as an event.
 
 use std::sync::Arc;
 
 use starlings_runtime::Cx;
 use starlings_runtime::service::Encoded;
 
+use super::Residents;
 use super::recorder::Recorder;
 use crate::host::Host;
 use crate::host::table::Life;
 use crate::proto::life::Event;
-use crate::proto::resident::Run;
+use crate::proto::resident::{Origin, Run};
 use crate::proto::{OPENING_MAX, Shard};
 
 impl Host {
@@ -50,6 +53,21 @@ impl Host {
         let remote = self.table.life(shard, key).and_then(Life::remote);
         if self.residents.is_some() && remote.is_some_and(|remote| remote.on == on) {
             self.report(shard, key, Event::Noted { on, until: None, settling: None }, cx);
+        }
+    }
+
+    /// The next instance is about to inherit a state. If the checkpoint outranks that state, it inherits the checkpoint first.
+    pub(in crate::host) fn give_newer_checkpoint(&mut self, shard: Shard, key: &str, of: Origin) {
+        let Some(Residents { roster, .. }) = &self.residents else { return };
+        let has_begun = self.recorder_of(shard, key).is_some();
+        if self.rules.checkpoint.is_none() || has_begun || self.is_other_run(shard, key, of.run) {
+            return;
+        }
+
+        let newer = roster.checkpoints(key, of.run).next().filter(|stored| stored.rank > of.rank);
+        if let Some(state) = newer.and_then(|stored| stored.state()) {
+            self.hold(shard, key, of.run);
+            self.table.give(shard, &Arc::from(key), state);
         }
     }
 
