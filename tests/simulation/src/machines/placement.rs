@@ -58,6 +58,8 @@ pub struct Setup {
     pub drain: Duration,
     /// For how long the actor of a drained shard outlasts that shard. With zero, the shard waits for its actor.
     pub late: Duration,
+    /// Whether the shards are those of residents, whose claims have ranks.
+    pub has_residents: bool,
 }
 
 /// A command from the test to a node.

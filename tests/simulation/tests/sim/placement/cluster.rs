@@ -65,7 +65,8 @@ pub(super) struct Cluster<P: Placer> {
 }
 
 impl<P: Placer> Cluster<P> {
-    /// Boots a cluster. `size` is the number of nodes and the number of children.
+    /// Boots a cluster. `size` is the number of nodes and the number of children. With every third seed, shards are those of
+    /// residents.
     pub(super) fn new(label: &'static str, seed: u64, size: (usize, u16), faults: Faults) -> Self {
         let mut random = Random::new(seed);
         let is_lossy = faults == Faults::Losses && random.chance(500);
@@ -75,14 +76,24 @@ impl<P: Placer> Cluster<P> {
             );
         // The transport guarantees that nodes detect a silent peer less than one election turn apart.
         conditions.detection_max = conditions.detection_max * 2 / 3;
-        Self::in_world(World::new(label, seed, size.0, conditions), random, size.1, faults)
+        let setup = Setup { children: size.1, has_residents: seed % 3 == 1, ..Setup::default() };
+        Self::with_setup(World::new(label, seed, size.0, conditions), random, setup, faults)
     }
 
-    /// Like [`Cluster::new`], in a freshly created world.
+    /// Like [`Cluster::new`], in a freshly created world, and without residents.
     pub(super) fn in_world(
+        world: World<Node<P>>,
+        random: Random,
+        children: u16,
+        faults: Faults,
+    ) -> Self {
+        Self::with_setup(world, random, Setup { children, ..Setup::default() }, faults)
+    }
+
+    fn with_setup(
         mut world: World<Node<P>>,
         mut random: Random,
-        children: u16,
+        setup: Setup,
         faults: Faults,
     ) -> Self {
         let (tally, is_slow) = (Rc::default(), faults == Faults::Losses);
@@ -90,7 +101,7 @@ impl<P: Placer> Cluster<P> {
         world.check(ValuesKept::new(faults > Faults::None, is_slow));
         world.check(Counting(Rc::clone(&tally)));
         let [work_max, lag_max] = [150, 100].map(|most| Duration::from_millis(random.below(most)));
-        let setup = Setup { children, work_max, lag_max, ..Setup::default() };
+        let setup = Setup { work_max, lag_max, ..setup };
         let (booting, began_at) = Default::default();
         let mut cluster = Self { world, random, setup, booting, began_at, tally };
         (0..cluster.world.len()).for_each(|node| cluster.boot(node));
