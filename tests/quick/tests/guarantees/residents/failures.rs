@@ -157,20 +157,50 @@ fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
     });
 }
 
+// promise: residents.sides
+#[test]
+fn the_instances_of_the_larger_side_keep_running_although_the_smaller_side_has_finished() {
+    seeds(1).run(async |world| {
+        let keyed = declared().checkpoints::<u32>().pin_running();
+        let [a, b, c, web] = cluster_of(&world, keyed).await?;
+        start_all(&web, 0..20).await?;
+        world.partition(&[&a], &[&b, &c, &web]);
+        wait(15).await;
+
+        let mut winners = Vec::new();
+        for number in 0..20 {
+            get(&web, number).add_safely(1).await??;
+            winners.push(get(&web, number).pid().await?);
+        }
+        for number in 0..10 {
+            get(&a, number).finish().await?;
+        }
+        world.heal();
+        wait(30).await;
+
+        assert_eq!((alive(), matches(&a).list().await?.len()), (20, 20));
+        for winner in winners {
+            winner.read().await?;
+        }
+        Ok(())
+    });
+}
+
+// promise: residents.checkpoint
 #[test]
 fn the_checkpoints_of_the_larger_side_survive_a_partition_and_then_a_kill() {
     seeds(1).run(async |world| {
         let [a, b, c, web] = cluster_of(&world, declared().checkpoints::<u32>()).await?;
         start_all(&web, 0..30).await?;
         for number in 0..30 {
-            get(&web, number).add_safely(5).await?;
+            get(&web, number).add_safely(5).await??;
         }
 
         world.partition(&[&a], &[&b, &c, &web]);
         wait(15).await;
         for number in 0..30 {
-            get(&web, number).add_safely(7).await?;
-            get(&a, number).add_safely(1000).await?;
+            get(&web, number).add_safely(7).await??;
+            get(&a, number).add_safely(1000).await??;
         }
         world.heal();
         wait(30).await;
