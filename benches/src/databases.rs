@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use starlings::prelude::*;
 use starlings::store::Store;
 use starlings_postgres::Postgres;
-use starlings_redis::Redis;
+use starlings_redis::{LOCKS_LUA, Redis, STATES_LUA};
 use tokio::task::JoinSet;
 
 use crate::child::{self, Result, check, payload, rate};
@@ -42,13 +42,6 @@ const PG_LOCK: &str = r"\set number :number + 1
     \set claim :number * 8 + :client_id
     select outcome, token_epoch, token_version, (taken).* from starlings.acquire(1, :claim, '0', array[int4send(:client_id)], :value);
     select starlings.release(1, :claim);";
-
-const LUA_COMMON: &str = include_str!("../../extensions/redis/lua/common.lua");
-const LUA_STATES: &str = concat!(
-    include_str!("../../extensions/redis/lua/rows.lua"),
-    include_str!("../../extensions/redis/lua/states.lua")
-);
-const LUA_LOCKS: &str = include_str!("../../extensions/redis/lua/locks.lua");
 
 struct Saver(Vec<u8>);
 
@@ -244,7 +237,7 @@ pub fn active_states(url: &str) -> Result<()> {
 
 /// `redis-benchmark` cannot count, so a prefix of the script puts a counter into its arguments.
 fn redis_rate(redis: &RedisServer, prefix: &str, script: &str, arguments: &[&str]) -> Result<f64> {
-    let script = format!("local n = redis.call('INCR', 'counter')\n{prefix}\n{LUA_COMMON}{script}");
+    let script = format!("local n = redis.call('INCR', 'counter')\n{prefix}\n{script}");
     let hash = redis.run("redis-cli", &["script", "load", &script])?;
     redis.run("redis-cli", &["set", "counter", "0"])?;
     let options = [
@@ -290,7 +283,7 @@ fn redis_saves(redis: &RedisServer) -> Result<f64> {
         &"x".repeat(64),
         "",
     ];
-    redis_rate(redis, "ARGV[5] = tostring(n)", LUA_STATES, &arguments)
+    redis_rate(redis, "ARGV[5] = tostring(n)", STATES_LUA, &arguments)
 }
 
 fn redis_locks(redis: &RedisServer) -> Result<f64> {
@@ -301,7 +294,7 @@ fn redis_locks(redis: &RedisServer) -> Result<f64> {
         redis_rate(
             redis,
             prefix,
-            LUA_LOCKS,
+            LOCKS_LUA,
             &[
                 operation,
                 run_id.trim(),

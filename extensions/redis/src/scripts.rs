@@ -2,6 +2,21 @@
 
 use redis::Script;
 
+/// The source of the script for saved state. The benchmarks run it without the store.
+#[doc(hidden)]
+pub const STATES_LUA: &str = concat!(
+    include_str!("../lua/common.lua"),
+    include_str!("../lua/rows.lua"),
+    include_str!("../lua/states.lua")
+);
+
+/// The source of the script for locks. The benchmarks run it without the store.
+#[doc(hidden)]
+pub const LOCKS_LUA: &str =
+    concat!(include_str!("../lua/common.lua"), include_str!("../lua/locks.lua"));
+
+const MEET_LUA: &str = concat!(include_str!("../lua/common.lua"), include_str!("../lua/meet.lua"));
+
 pub(crate) struct Scripts {
     pub(crate) states: Script,
     pub(crate) locks: Script,
@@ -10,14 +25,10 @@ pub(crate) struct Scripts {
 
 impl Scripts {
     pub(crate) fn new() -> Self {
-        let script = |body: &str| Script::new(&[include_str!("../lua/common.lua"), body].concat());
         Self {
-            states: script(concat!(
-                include_str!("../lua/rows.lua"),
-                include_str!("../lua/states.lua")
-            )),
-            locks: script(include_str!("../lua/locks.lua")),
-            meet: script(include_str!("../lua/meet.lua")),
+            states: Script::new(STATES_LUA),
+            locks: Script::new(LOCKS_LUA),
+            meet: Script::new(MEET_LUA),
         }
     }
 }

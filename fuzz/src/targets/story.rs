@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings_registry::proto::names::BACKLOGS_SINCE;
+use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
 use starlings_replication::proto::{Input, Machine, Output, batch};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
@@ -95,7 +95,7 @@ impl<M: Machine> Story<M> {
             self.connected.retain(|life| life.node != peer.node || self.lives == Lives::Each);
             self.connected.insert(peer);
         }
-        self.handle(Input::Up { home, version: BACKLOGS_SINCE });
+        self.handle(Input::Up { home, version: RELAY_REQUESTS_SINCE - 1 });
     }
 
     fn disconnect(&mut self, peer: &NodeInstance) {

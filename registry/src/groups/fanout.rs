@@ -49,7 +49,7 @@ impl Cast<'_> {
     fn deliver(&self, node: &Node) {
         let group = self.group.as_str();
         let groups = Groups::find(node, self.scope);
-        let members = groups.map(|groups| groups.snapshot(group).on(node.instance()));
+        let members = groups.map(|groups| groups.local_snapshot(group));
         let members = members.unwrap_or_default();
         if members.is_empty() {
             let why = format_args!("group {group}");

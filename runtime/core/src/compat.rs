@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::remote::delivery::EncodedMessage;
 use crate::service::{Check, Handoff};
 use crate::{Actor, AnyPid, ChildSpec, Cx, MethodKey, Node, Spawn};
 // `#[deprecated]` has no effect on a re-export.
@@ -53,9 +54,9 @@ impl Node {
         check: Check<'_>,
         payload: &[u8],
     ) -> bool {
-        let exists = self.cell_of(pid).is_some();
-        self.deliver_to_all(std::iter::once(pid.clone()), key, check, payload);
-        exists
+        let Some(cell) = self.cell_of(pid) else { return false };
+        self.deliver_to_cells(std::iter::once(cell), EncodedMessage { key, check, payload });
+        true
     }
 
     /// Like `deliver_checked`, but compares only the key of the method.

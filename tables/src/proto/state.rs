@@ -192,12 +192,6 @@ impl State {
         self.client.write(now, bytes, Content::Command)
     }
 
-    /// Always `None`, because every supported release understands commands.
-    #[must_use]
-    pub const fn outdated_member(&self) -> Option<MemberId> {
-        None
-    }
-
     /// Lowers the number of replicas, so that a small simulation has guests.
     #[doc(hidden)]
     pub const fn limit_replicas(&mut self, count: usize) {

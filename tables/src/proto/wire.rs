@@ -25,7 +25,7 @@ pub const GUEST: u32 = 7;
 pub const COMMAND_OP: u32 = 6;
 
 /// No operation has this number. A node announces it to show that it knows the rows of durable actors.
-pub(super) const ROWS_OP: u32 = 7;
+const ROWS_OP: u32 = 7;
 
 /// The highest number of an [`Op`] that this build knows.
 pub const OP_MAX: u32 = ROWS_OP;

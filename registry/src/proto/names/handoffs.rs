@@ -36,13 +36,6 @@ use super::publishers::Publishers;
 use super::wire::{ACK, VALUES, Value, Values};
 use crate::key::Key;
 
-/// The first version of the service that accepts handoff values.
-pub const HANDING_ON_SINCE: u32 = 2;
-
-/// The first version of the service that takes backlogs: the casts that an exiting actor has not begun. Nodes of this
-/// version also take back casts that reach a closed mailbox.
-pub const BACKLOGS_SINCE: u32 = 3;
-
 /// Most bytes that wait on one node in one scope. Beyond this, the values of the name that has waited longest are
 /// dropped. Without a limit, values for names that are never claimed again would accumulate for ever.
 const WAITING_BYTES_MAX: usize = 1024 << 20;

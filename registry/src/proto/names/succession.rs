@@ -102,12 +102,6 @@ impl State {
         }
     }
 
-    /// Always `false`, because a node that takes no backlogs is refused when it connects.
-    #[must_use]
-    pub const fn has_earlier_peers(&self) -> bool {
-        false
-    }
-
     /// Returns the names that have values on this node, possibly with duplicates.
     pub fn names_with_values(&self) -> impl Iterator<Item = &Key> {
         self.handoffs.names()

@@ -12,10 +12,7 @@ use crate::proto::log::Outgoing;
 use crate::proto::persistence::Incoming;
 use crate::proto::replica::Replica;
 use crate::proto::store::Snapshot;
-use crate::proto::wire::{
-    Body, FRAGMENT, GUEST, Group, HELLO, Hello, HelloTail, MEMBER, MemberId, ROWS_OP, Route,
-};
-use crate::table::catalog::has_durable_rows;
+use crate::proto::wire::{Body, FRAGMENT, GUEST, Group, HELLO, HelloTail, MEMBER, MemberId, Route};
 
 impl State {
     pub(super) fn on_received(
@@ -28,11 +25,6 @@ impl State {
     ) {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, rest)| {
-                if self.fences(&hello) {
-                    let why = "the tables keep durable messages as rows, so a node of 0.1.4 must be upgraded to use them";
-                    return outbox.push(Output::refusal(from, message, why));
-                }
-
                 let (tail, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
                 let ((roster, flags), _later) = postcard::take_from_bytes(rest).unwrap_or_default();
                 self.on_hello(now, from, &hello, HelloTail { roster, flags, ..tail }, outbox);
@@ -91,14 +83,7 @@ impl State {
         self.halt.is_none()
             && route.to == self.id
             && route.from != self.id
-            && !self.membership.hello(from).is_some_and(|hello| self.fences(hello))
             && self.membership.admits(from, route.from, route.saves)
-    }
-
-    /// A node of 0.1.4 would ignore the rows of durable actors, and so run their calls and messages twice.
-    fn fences(&self, peer: &Hello) -> bool {
-        peer.op_max < ROWS_OP
-            && self.raft.as_ref().is_some_and(|raft| has_durable_rows(raft.replica.store().rows()))
     }
 
     pub(super) fn note_sender(&mut self, now: Duration, from: MemberId) {

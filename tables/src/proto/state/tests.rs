@@ -6,13 +6,11 @@ use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;
 use crate::proto::Save;
-use crate::proto::row::Row;
 use crate::proto::store::Snapshot;
 use crate::proto::wire::{
     Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, HelloFlags, MEMBER, OP_MAX,
     Position, Route, Write,
 };
-use crate::table::catalog::{DURABLE_META, HAS_ROWS, IS_NEW};
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
 
@@ -34,10 +32,6 @@ struct Restarted {
 
 impl Restarted {
     fn new() -> Self {
-        Self::with_rows(Snapshot::default())
-    }
-
-    fn with_rows(mut snapshot: Snapshot) -> Self {
         let voters = ["a@h", "b@h", "c@h"].map(|name| {
             let node: NodeId = name.parse().unwrap();
             let id = new_id(&node, &mut Random(1));
@@ -45,6 +39,7 @@ impl Restarted {
         });
         let list: Vec<_> = voters.iter().map(|(instance, _)| instance.node.clone()).collect();
         let (me, id) = voters[0].clone();
+        let mut snapshot = Snapshot::default();
         snapshot.head.last = LAST;
         snapshot.head.sessions.begun = 1;
         snapshot.head.config.voters = voters.iter().map(|(_, id)| *id).collect();
@@ -340,27 +335,5 @@ fn a_member_halts_only_beside_a_later_group_of_its_lineage() {
         let mut voter = Restarted::new();
         voter.announce(B, 2, Standing { id: 5, group: Some(group), ..Standing::default() });
         assert_eq!(voter.state.is_superseded(), halts, "{group:?}");
-    }
-}
-
-#[test]
-fn a_node_without_durable_rows_gets_no_vote_once_the_tables_have_them() {
-    for format in [IS_NEW, HAS_ROWS] {
-        let mut snapshot = Snapshot::default();
-        snapshot.add(DURABLE_META, &Row::new(1, format, (0, &[]), None).unwrap());
-        let mut voter = Restarted::with_rows(snapshot);
-        let hello = Hello {
-            op_max: 6,
-            ..voter.state.membership.hello(&voter.voters[B].0).unwrap().clone()
-        };
-
-        voter.voters[B].0.incarnation = Incarnation(8);
-        let up = Input::Up { home: AnyPid::unbound(voter.voters[B].0.clone(), 0), version: 1 };
-        voter.state.handle(voter.now, up, &mut voter.outbox);
-        voter.receive(B, &Batch::of(HELLO, Need::Required, &hello));
-        voter.sent_after_saves(B);
-
-        voter.tell(B, Body::Vote { term: 2, last: LAST });
-        assert_eq!(voter.sent_after_saves(B).is_empty(), format == HAS_ROWS);
     }
 }

@@ -6,7 +6,7 @@ use starlings_replication::proto::{Input, Machine as _, Output, batch};
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{home, instance, key, owner, pid, register, scope};
-use crate::proto::names::{BACKLOGS_SINCE, RELAY_REQUESTS_SINCE, SEEN_BY, State};
+use crate::proto::names::{RELAY_REQUESTS_SINCE, SEEN_BY, State};
 
 const A: usize = 0;
 const B: usize = 1;
@@ -106,7 +106,7 @@ fn a_relay_ends_once_all_nodes_are_connected() {
 
 #[test]
 fn a_relay_needs_no_request_while_an_earlier_release_is_connected() {
-    let mut cluster = Cluster::in_conflict(BACKLOGS_SINCE);
+    let mut cluster = Cluster::in_conflict(RELAY_REQUESTS_SINCE - 1);
     cluster.run(10);
     cluster.connect([A, B]);
     cluster.run(10);

@@ -7,30 +7,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Waker;
 
 use tokio::sync::oneshot;
 
 use crate::actor::lifecycle::Core;
 use crate::drain::quiescence::{Members, Scope};
-use crate::error::CallError;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
-use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
-use crate::remote::pending_requests::ReplySlot;
 use crate::remote::wire::{CallRef, Header};
-
-/// Receives an answer. It is dropped without a count if the peer refuses the question or is lost.
-struct CountSlot(oneshot::Sender<u64>);
-
-impl ReplySlot for CountSlot {
-    fn fill(self: Box<Self>, _: Source<'_>, answer: Result<&[u8], CallError>) -> Option<Waker> {
-        let bytes = <[u8; 8]>::try_from(answer.ok()?).ok()?;
-        let _ = self.0.send(u64::from_le_bytes(bytes));
-        None
-    }
-}
 
 /// Waits for all answers, and adds up their counts.
 pub(super) async fn sum_of(answers: Vec<oneshot::Receiver<u64>>) -> u64 {
@@ -85,7 +70,12 @@ impl Node {
 
             let call = node.next_call();
             let header = Header::AwaitChildren { call, from, is_stopping };
-            peer.wait_for(call, Box::new(CountSlot(sender)));
+            peer.on_answer_to(call, move |_, answer| {
+                // There is no count if the peer refuses the question or is lost.
+                if let Ok(Ok(count)) = answer.map(<[u8; 8]>::try_from) {
+                    let _ = sender.send(u64::from_le_bytes(count));
+                }
+            });
             if peer.send_in_order(LaneKey::RETURNS, &header).is_err() {
                 drop(peer.take_slot(call));
             }
