@@ -40,7 +40,6 @@ use phase::{AtomicPhase, Phase};
 use runs::Runs;
 use service::LastAnswers;
 pub use service::Service;
-use unprocessed::LoggedWarnings;
 
 /// This node does not run the service: it has not been started, or it was stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -74,8 +73,6 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     watched_actors: WatchedActors,
     /// Lets the node's reports describe the machine while its lock is busy.
     last_answers: LastAnswers,
-    /// The warnings that have been logged, so that none is repeated.
-    logged_warnings: LoggedWarnings,
 }
 
 /// Shows only the name, because the state of a service can be huge.
@@ -104,7 +101,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             server_runs: Runs::default(),
             watched_actors: WatchedActors::default(),
             last_answers: LastAnswers::default(),
-            logged_warnings: LoggedWarnings::default(),
         })
     }
 

@@ -1,22 +1,12 @@
-//! Counts rejected incoming connections, and rate-limits their log lines. The first rejection of each kind is logged at
-//! once; after that, one line per minute reports how many more there were.
+//! Counts rejected incoming connections, and logs each kind of rejection at a limited rate.
 
 use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use parking_lot::Mutex;
 use starlings_runtime::Escaped;
-use starlings_runtime::ordered::OrdMap;
-
-/// How often the number of further rejections is logged.
-pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The maximum number of kinds of rejection that are counted separately. About ten exist; any beyond the limit are
-/// added to the last kind.
-const KINDS_MAX: usize = 32;
+use starlings_runtime::service::{LogLimit, LogRate};
 
 /// The kind of rejection for connections that did not authenticate in time.
 pub(crate) const AUTH_TIMED_OUT: &str = "the client did not authenticate in time";
@@ -34,8 +24,9 @@ pub struct Refusals(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     count: Arc<AtomicU64>,
-    /// For each kind seen in this interval or the previous one, the number of rejections that have not been logged yet.
-    unlogged: Mutex<OrdMap<String, u64>>,
+    log_limit: LogLimit,
+    #[cfg(test)]
+    warnings: AtomicU64,
 }
 
 impl Refusals {
@@ -54,70 +45,19 @@ impl Refusals {
     pub(crate) fn add(&self, kind: &str, remote: &str, why: &dyn Display) {
         self.add_silently();
         let failure = Escaped(why);
-        if self.is_first(kind) {
-            tracing::warn!(remote, %failure, "rejected an incoming connection");
-        } else {
+        let Some(line) = self.0.log_limit.admit(LogRate::CONDITION, "rejected", kind) else {
             tracing::debug!(remote, %failure, "rejected an incoming connection");
-        }
+            return;
+        };
+
+        #[cfg(test)]
+        self.0.warnings.fetch_add(1, Ordering::Relaxed);
+        tracing::warn!(remote, %failure, omitted = line.omitted, "rejected an incoming connection");
     }
 
-    fn is_first(&self, kind: &str) -> bool {
-        let mut unlogged = self.0.unlogged.lock();
-        if let Some(more) = unlogged.get_mut(kind) {
-            *more += 1;
-            return false;
-        }
-        if unlogged.len() < KINDS_MAX {
-            unlogged.insert(kind.to_owned(), 0);
-            return true;
-        }
-        if let Some(mut last) = unlogged.last_entry() {
-            *last.get_mut() += 1;
-        }
-        false
-    }
-
-    /// How many kinds there are in this interval.
+    /// How many warnings have been logged.
     #[cfg(test)]
-    pub(crate) fn kinds(&self) -> usize {
-        self.0.unlogged.lock().len()
-    }
-
-    /// Logs the rejections of the interval that has just ended.
-    pub(crate) fn report(&self) {
-        for (kind, count) in self.take_unlogged() {
-            tracing::warn!(count, failure = %Escaped(kind), "rejected more incoming connections");
-        }
-    }
-
-    /// Takes the counts to log for this interval. A kind that did not recur is forgotten, so its next occurrence is
-    /// logged at once.
-    fn take_unlogged(&self) -> OrdMap<String, u64> {
-        let mut unlogged = self.0.unlogged.lock();
-        unlogged.retain(|_, more| *more > 0);
-        let counts = unlogged.clone();
-        for more in unlogged.values_mut() {
-            *more = 0;
-        }
-        counts
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_kind_is_news_once_and_then_a_number_for_each_round() {
-        let refusals = Refusals::default();
-        assert!(refusals.is_first("cookie") && refusals.is_first("silent"));
-        (0..999).for_each(|_| assert!(!refusals.is_first("cookie")));
-        assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 999)].into());
-        assert!(refusals.is_first("silent") && !refusals.is_first("cookie"));
-        assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 1)].into());
-        assert_eq!(refusals.take_unlogged(), OrdMap::new());
-        assert!(refusals.is_first("cookie"));
-        (0..2 * KINDS_MAX).for_each(|kind| _ = refusals.is_first(&kind.to_string()));
-        assert_eq!(refusals.0.unlogged.lock().len(), KINDS_MAX);
+    pub(crate) fn warnings(&self) -> u64 {
+        self.0.warnings.load(Ordering::Relaxed)
     }
 }

@@ -1,6 +1,6 @@
 //! Failed attempts, and work that no node can do, as problems of the node and in its log.
 //!
-//! Every occurrence is counted as a problem. The log has one line for each subject at growing intervals, so its size does not depend
+//! Every occurrence is counted as a problem. The log has one line for each subject every few minutes, so its size does not depend
 //! on the number of failures.
 //!
 //! A failed attempt is not among the node's errors, which raise an alert at their first occurrence, because retries are
@@ -10,11 +10,10 @@
 use std::sync::Once;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Problem;
+use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::{LogRate, Problem};
 use starlings_runtime::{Escaped, Node};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::attached::leaving;
 use crate::builder::{is_in_database, store_of};
@@ -26,39 +25,14 @@ use crate::proto::wish::Wish;
 use crate::reports::{age, served_functions};
 use crate::store::{Head, JobFilter, QueueSummary, Selection};
 
-/// How often a node looks for work that no node can do. It is also the first pause between two log lines about one subject.
+/// How often a node looks for work that no node can do.
 const INTERVAL: Duration = Duration::from_secs(60);
-
-/// The longest pause between two log lines about a subject that recurs. One that stays away for as long again is forgotten.
-const LOG_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The most functions without a worker that are named for one queue. Each costs a query.
 const UNSERVED_MAX: usize = 16;
 
-/// The subjects that were logged recently.
-#[derive(Default)]
-struct Logged(Mutex<OrdMap<String, LogPause>>);
-
-struct LogPause {
-    first_line_at: Instant,
-    ends_at: Instant,
-}
-
 /// Starts a node's search for work that no node can do.
 struct Watching(Once);
-
-/// Whether a line about this subject may be logged. The pause after each line is as long as the subject has lasted.
-pub(crate) fn allows_log(node: &Node, subject: String) -> bool {
-    let (now, logged) = (Instant::now(), node.extension(Logged::default));
-    let mut logged = logged.0.lock();
-    logged.retain(|_, pause| now < pause.ends_at + LOG_PAUSE_MAX);
-    let pause = logged.entry(subject).or_insert(LogPause { first_line_at: now, ends_at: now });
-    let is_over = pause.ends_at <= now;
-    if is_over {
-        pause.ends_at = now + (now - pause.first_line_at).clamp(INTERVAL, LOG_PAUSE_MAX);
-    }
-    is_over
-}
 
 /// The error of an attempt, if it has failed.
 pub(crate) fn error_of(outcome: &Outcome) -> Option<String> {
@@ -74,8 +48,8 @@ pub(crate) fn report_failure(node: &Node, queue: &str, function: &str, job: JobI
     let (about, error) = (format!("{queue}/{function}"), Escaped(error));
     let problem = Problem::failed_call("JobFailed", &about, &error.0);
     node.report_problem(problem.described("an attempt of a job has failed"));
-    if allows_log(node, format!("failed {about}")) {
-        tracing::warn!(node = %node.name(), queue, function, %job, %error,
+    if let Some(line) = node.admit_log_line(LogRate::CONDITION, "job failed", &about) {
+        tracing::warn!(node = %node.name(), queue, function, %job, %error, omitted = line.omitted,
             "an attempt of a job has failed; not every failure is logged: the report `problems` counts them, and `jobs` lists them");
     }
 }
@@ -95,8 +69,9 @@ pub(crate) fn watch_for_unserved_work(node: &Node) {
                     Problem::error("JobsUnserved", about, why)
                         .described("jobs are due, but no node can run them"),
                 );
-                if allows_log(&node, format!("unserved {about}")) {
-                    tracing::warn!(node = %node.name(), jobs = %Escaped(about), why, "jobs are due, but no node can run them");
+                if let Some(line) = node.admit_log_line(LogRate::CONDITION, "jobs unserved", about)
+                {
+                    tracing::warn!(node = %node.name(), jobs = %Escaped(about), why, omitted = line.omitted, "jobs are due, but no node can run them");
                 }
             }
             earlier = found;

@@ -4,9 +4,8 @@ use std::fmt::Display;
 
 use starlings_registry::Key;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Problem, WARNING_PAUSE};
+use starlings_runtime::service::{LogRate, Problem};
 use starlings_runtime::{Escaped, Node};
-use tokio::time::Instant;
 use tracing::field::display;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,18 +23,13 @@ pub(super) enum Trouble {
 #[derive(Debug)]
 pub(super) struct Troubles {
     kind: Key,
-    all: OrdMap<Trouble, Occurrences>,
-}
-
-#[derive(Debug, Default)]
-struct Occurrences {
-    total: u64,
-    logged_at: Option<Instant>,
+    totals: OrdMap<Trouble, u64>,
 }
 
 impl Trouble {
-    const fn description(self) -> &'static str {
-        match self {
+    /// Returns `None` for a crash, which the runtime logs and records.
+    const fn description(self) -> Option<&'static str> {
+        let description = match self {
             Self::FailedStart => "a keyed actor did not start",
             Self::DroppedValue => {
                 "dropped the handoff state of passivated keyed actors: they will restart without that state"
@@ -43,7 +37,7 @@ impl Trouble {
             Self::NoRoom => "cannot start a keyed actor: this node has reached `max_actors`",
             // No message is lost, because the next instance gets the rest. `Keyed::shutdown` allows more time.
             Self::Overrun => "a keyed actor did not stop in time",
-            Self::Crash => "a keyed actor crashed",
+            Self::Crash => return None,
             // Its state was not handed off. `Keyed::shutdown` and `shutdown_within` allow more time.
             Self::Kill => "killed a keyed actor that did not stop",
             Self::KeepsFailing => {
@@ -52,7 +46,8 @@ impl Trouble {
             Self::Skew => {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"
             }
-        }
+        };
+        Some(description)
     }
 
     /// The label under which the report `problems` lists this failure. The runtime already records crashes, and an
@@ -71,11 +66,11 @@ impl Trouble {
 
 impl Troubles {
     pub(super) fn new(kind: Key) -> Self {
-        Self { kind, all: OrdMap::new() }
+        Self { kind, totals: OrdMap::new() }
     }
 
     pub(super) fn count(&self, trouble: Trouble) -> u64 {
-        self.all.get(&trouble).map_or(0, |occurrences| occurrences.total)
+        self.totals.get(&trouble).copied().unwrap_or(0)
     }
 
     pub(super) fn note(
@@ -85,21 +80,23 @@ impl Troubles {
         (key, why): (Option<&str>, &dyn Display),
         node: &Node,
     ) {
-        let Occurrences { total, logged_at } = self.all.entry(trouble).or_default();
+        if count == 0 {
+            return;
+        }
+        let total = self.totals.entry(trouble).or_default();
         *total += count as u64;
-        let what = trouble.description();
+
+        let Some(what) = trouble.description() else { return };
         if let Some(kind) = trouble.problem_kind() {
             let cause = key.map_or_else(|| why.to_string(), |key| format!("key {key}: {why}"));
             let problem = Problem::error(kind, self.kind.as_str(), &cause).described(what);
             node.report_problem(problem.times(count as u64));
         }
-        // The runtime logs a crash.
-        let is_logged = count > 0 && trouble != Trouble::Crash;
-        if !is_logged || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
+
+        let Some(line) = node.admit_log_line(LogRate::INCIDENT, what, self.kind.as_str()) else {
             return;
-        }
-        *logged_at = Some(Instant::now());
+        };
         let key = key.map(|key| display(Escaped(key)));
-        tracing::warn!(node = %node.name(), kind = %Escaped(&self.kind), key, %why, total = *total, "{what}");
+        tracing::warn!(node = %node.name(), kind = %Escaped(&self.kind), key, %why, total = *total, omitted = line.omitted, "{what}");
     }
 }

@@ -10,11 +10,10 @@
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::{Problem, SHUTDOWN_DEFAULT};
+use starlings_runtime::service::{LogRate, Problem, SHUTDOWN_DEFAULT};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
 };
@@ -97,14 +96,7 @@ impl Candidate {
         let (stop, stop_reason) = watch::channel(None);
         node.at_stop(cx.pid().any(), move |reason| _ = stop.send(Some(reason.clone())));
         let candidate = cx.pid().into();
-        let election = Election {
-            node: node.clone(),
-            candidate,
-            settings,
-            store,
-            stop_reason,
-            has_warned: false.into(),
-        };
+        let election = Election { node: node.clone(), candidate, settings, store, stop_reason };
         cx.task(election.run());
         Ok(Self { queue, controls: 0 })
     }
@@ -164,7 +156,6 @@ struct Election {
     settings: Queue,
     store: Arc<dyn QueueStore>,
     stop_reason: watch::Receiver<Option<ExitReason>>,
-    has_warned: AtomicBool,
 }
 
 impl Election {
@@ -231,10 +222,14 @@ impl Election {
                 Err(error) => {
                     self.settings.report_if_misconfigured(&error, &self.node);
                     if matches!(error, TableError::Database(_))
-                        && !self.has_warned.swap(true, Ordering::Relaxed)
+                        && let Some(line) = self.node.admit_log_line(
+                            LogRate::CONDITION,
+                            "queue unread",
+                            &self.settings.name,
+                        )
                     {
                         let (node, queue) = (self.node.name(), Escaped(&self.settings.name));
-                        tracing::warn!(%node, %queue, %error, "cannot read a job queue; retrying");
+                        tracing::warn!(%node, %queue, %error, omitted = line.omitted, "cannot read a job queue; retrying");
                     }
                     sleep(RETRY_PAUSE).await;
                 }

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use starlings_registry::{Metadata, Registry as _};
+use starlings_runtime::service::LogRate;
 use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
 };
@@ -33,7 +34,7 @@ use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::builder::is_in_database;
 use crate::draining::{DrainHold, hold_drain};
 use crate::endpoint::{Endpoint, Source};
-use crate::problems::{allows_log, report_failure};
+use crate::problems::report_failure;
 use crate::proto::id::JobId;
 use crate::proto::lines::Checked;
 use crate::proto::micros;
@@ -243,10 +244,11 @@ impl Dispatcher {
             reply.send(Ok(Orders::default()));
         }
         if let Some((job, function)) = stepped.died.first()
-            && allows_log(cx.node(), format!("dead {}", self.settings.name))
+            && let Some(line) =
+                cx.node().admit_log_line(LogRate::CONDITION, "job dead", &self.settings.name)
         {
             let (node, queue) = (cx.node().name(), Escaped(&self.settings.name));
-            tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = stepped.died.len(),
+            tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = stepped.died.len(), omitted = line.omitted,
                 "a job is dead: the report `dead_jobs` shows its last error");
         }
         self.head = Some(stepped.head.clone());

@@ -33,16 +33,17 @@ async fn each_failure_is_a_problem_but_few_are_logged() -> Fallible {
     let _logging = log_to(subscriber);
     let node = Node::builder("shop@localhost").start().await?;
     serve(&node, Worker::of(QUEUE).job(work)).await?;
-    for label in 0..200 {
+    for label in 0..400 {
         node.queue(QUEUE).add(work, (label, Fail(9))).max_failures(1).await?;
         sleep(secs(1)).await;
     }
     let problem = node.problems().into_iter().find(|it| it.kind == "JobFailed").unwrap();
-    assert_eq!((&*problem.about, problem.count, &*problem.why), ("work/test.work", 200, "no 1"));
+    assert_eq!((&*problem.about, problem.count, &*problem.why), ("work/test.work", 400, "no 1"));
     let log = String::from_utf8(lines.0.lock().clone())?;
     let failures: Vec<_> = log.lines().filter(|line| line.contains("error=no 1")).collect();
-    assert!(failures.len() == 3 && failures[0].contains("attempt=1}"), "{log}");
-    assert_eq!(log.matches("a job is dead").count(), 3);
+    assert!(failures.len() == 2 && failures[0].contains("attempt=1}"), "{log}");
+    assert!(failures[1].contains("omitted="), "{log}");
+    assert_eq!(log.matches("a job is dead").count(), 2);
     Ok(())
 }
 

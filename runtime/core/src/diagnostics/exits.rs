@@ -3,12 +3,15 @@
 use tracing::field::display;
 
 use crate::actor::cell::AnyCell;
+use crate::actor::lifecycle::Core;
 use crate::diagnostics::activity::Activity;
 use crate::diagnostics::journal::{Details, Topic, format_truncated};
+use crate::diagnostics::log_limit::LogRate;
 use crate::escaped::Escaped;
+use crate::hosting::handoff::passivated;
 use crate::node::Node;
 use crate::panics::catch_panic;
-use crate::reason::ExitReason;
+use crate::reason::{ExitClass, ExitReason};
 
 /// An error or a panic of which no supervisor and no spawner is told.
 pub(crate) struct UnseenFailure {
@@ -23,8 +26,8 @@ impl Node {
         actor: &dyn AnyCell,
         reason: &ExitReason,
     ) -> Option<UnseenFailure> {
-        let kind = failure_kind(reason)?;
         let core = actor.core();
+        let kind = failure_kind(core, reason)?;
         let is_supervised = core.is_supervised() && core.parent().is_some();
         let is_running_program =
             actor.activity().is_some_and(|it| !it.is_built_in() && !it.is_starting());
@@ -51,7 +54,7 @@ impl Node {
         reason: &ExitReason,
     ) {
         let (pid, kind) = (actor.core().pid(), actor.core().type_name());
-        let Some(line) = self.admit_log_line(kind) else { return };
+        let Some(line) = self.admit_log_line(LogRate::BURST, "actor failed", kind) else { return };
 
         let UnseenFailure { key, method } = failure;
         let key = key.map(|key| display(Escaped(key)));
@@ -63,17 +66,31 @@ impl Node {
 }
 
 /// Returns the label of an exit in the journal, or `None` if it is no failure.
-fn failure_kind(reason: &ExitReason) -> Option<&'static str> {
-    match reason {
-        ExitReason::Normal | ExitReason::Shutdown => None,
-        // `Idle` is a passivated keyed actor, and `Stopped` is a ractor actor that was stopped with a reason.
-        ExitReason::Custom { kind, .. } if kind == "Idle" || kind == "Stopped" => None,
-        ExitReason::Custom { .. } if reason.is_succession() => None,
-        ExitReason::Killed => Some("Killed"),
-        ExitReason::NoProc => Some("NoProc"),
-        ExitReason::NoConnection => Some("NoConnection"),
-        ExitReason::Panic(_) => Some("Panic"),
-        ExitReason::Error(_) => Some("Error"),
-        ExitReason::Custom { .. } => Some("Custom"),
+fn failure_kind(actor: &Core, reason: &ExitReason) -> Option<&'static str> {
+    match reason.class() {
+        // In the last two cases, a newer actor has taken this one's place, as the program intends.
+        ExitClass::Normal | ExitClass::Shutdown | ExitClass::NewerClaim | ExitClass::Replaced => {
+            None
+        }
+        ExitClass::Idle if actor.is_passivated(reason) || follows_passivation(actor, reason) => {
+            None
+        }
+        ExitClass::Stopped if actor.is_stopped_by_ractor(reason) => None,
+        ExitClass::Killed => Some("Killed"),
+        ExitClass::NoProc => Some("NoProc"),
+        ExitClass::NoConnection => Some("NoConnection"),
+        ExitClass::Panic => Some("Panic"),
+        ExitClass::Error => Some("Error"),
+        ExitClass::NameConflict
+        | ExitClass::NoStore
+        | ExitClass::NoResident
+        | ExitClass::Idle
+        | ExitClass::Stopped
+        | ExitClass::Other => Some("Custom"),
     }
+}
+
+/// Whether a child exits with its passivated parent. The parent may run on another node, which sends only the reason.
+fn follows_passivation(actor: &Core, reason: &ExitReason) -> bool {
+    actor.parent().is_some() && actor.handoff().is_none() && *reason == passivated()
 }

@@ -76,7 +76,8 @@ impl CrashHistory {
         supervisor: u32,
         reason: &ExitReason,
     ) -> Option<Verdict> {
-        let is_superseded = reason.is_of_store() || reason.kind() == ExitReason::NAME_CONFLICT;
+        let class = reason.class();
+        let is_superseded = class.is_of_store() || class.is_lost_name();
         if is_superseded || *reason == ExitReason::Shutdown {
             return None;
         }

@@ -10,17 +10,18 @@ use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SupervisionEvent};
 
 use super::directory::Directory;
-use super::keeper::{KILLED, SHUTDOWN, STOPPED};
+use super::keeper::{KILLED, SHUTDOWN};
 use super::outbox::Outbox;
 use super::relay::{Protocol, Relay};
 use super::watch::{end_with_pid, signal_until_gone};
 use super::{courier, roster};
+use crate::diagnostics::log_limit::LogRate;
 use crate::diagnostics::problems::Problem;
 use crate::drain::FROM_OWNING_REF;
 use crate::links::signal::Signal;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
-use crate::reason::ExitReason;
+use crate::reason::{ExitClass, ExitReason};
 use crate::scheduling::first::first;
 
 pub(super) struct Inlet<M: Protocol> {
@@ -54,7 +55,7 @@ impl<M: Protocol> Inlet<M> {
         let text = match reason {
             ExitReason::Normal => None,
             ExitReason::Shutdown => Some(SHUTDOWN),
-            reason if reason.kind() == STOPPED => reason.message(),
+            reason if reason.class() == ExitClass::Stopped => reason.message(),
             // Programs rely on the failures that `actor_ref` reports, so only an owner reports them as ractor does.
             ExitReason::Killed if is_owner => Some(KILLED),
             ExitReason::Error(why) | ExitReason::Panic(why) if is_owner => {
@@ -94,7 +95,7 @@ impl<M: Protocol> Inlet<M> {
         let what = "a supervision event for an `ActorRef` did not reach its actor: link children to the actor's `myself`";
         let (kind, why) = (type_name::<M::Host>(), format!("{to}: {described}"));
         node.report_problem(Problem::loss("RactorEvent", kind, &why).described(what));
-        if let Some(line) = node.admit_log_line(what) {
+        if let Some(line) = node.admit_log_line(LogRate::BURST, what, kind) {
             tracing::warn!(node = %node.name(), kind, ?why, omitted = line.omitted, "{what}");
         }
     }
@@ -184,7 +185,7 @@ impl<M: Protocol> Actor for Inlet<M> {
         // Unless the actor has failed meanwhile, the supervisor hears the reason that the holder has given.
         let has_stopped =
             matches!(reason, ExitReason::Normal | ExitReason::Shutdown | ExitReason::NoProc)
-                || reason.kind() == STOPPED;
+                || reason.class() == ExitClass::Stopped;
         if has_stopped { Ok(()) } else { self.exit_with(&myself, &reason) }
     }
 }

@@ -15,9 +15,6 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// The kind of the exit reason of an actor that has stopped with a text.
-pub(super) const STOPPED: &str = "Stopped";
-
 /// The text with which ractor's `drain` stops an actor.
 pub(super) const DRAINED: &str = "Drained";
 
@@ -64,7 +61,7 @@ impl<M: Message> Keeper<M> {
             Some(DRAINED) => self.drained.clone(),
             // The second is ractor's text for a task that its runtime has dropped.
             Some(KILLED | "actor_task_cancelled") => ExitReason::Killed,
-            Some(text) => ExitReason::custom(STOPPED, text),
+            Some(text) => ExitReason::custom(ExitReason::STOPPED, text),
         }
     }
 }
@@ -124,6 +121,9 @@ impl<M: Message> Actor for Keeper<M> {
         (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
         if let SupervisionEvent::ActorTerminated(_, _, why) = event {
+            if let Some(host) = self.node.cell_of(&self.host) {
+                host.core().note_stopped_by_ractor();
+            }
             self.report(self.reason_of_stop(why.as_deref()));
         } else if let SupervisionEvent::ActorFailed(_, error) = event {
             self.report(self.progress.reason_of(&error));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::diagnostics::log_limit::LogRate;
 use crate::diagnostics::problems::Problem;
 use crate::node::Node;
 use crate::reason::ExitReason;
@@ -106,7 +107,7 @@ impl Peer {
         Some(Permit(Some(Arc::clone(self))))
     }
 
-    /// Counts a refusal. Logs the node's first refusal, and then each time that the count has doubled.
+    /// Counts and logs a refusal.
     pub(crate) fn note_over_limit(&self, node: &Node, limit: &str) {
         let refused = node.counters().note_over_limit();
         let peer = &self.instance().node;
@@ -116,9 +117,9 @@ impl Peer {
                 "refused a request from a peer that has reached one of the `peer_limits`",
             ),
         );
-        if refused.is_power_of_two() {
+        if let Some(line) = node.admit_log_line(LogRate::INCIDENT, "peer limit", peer.as_str()) {
             let node = node.name();
-            tracing::warn!(%node, %peer, limit, refused, "refused a request from a peer that has reached one of the `peer_limits`");
+            tracing::warn!(%node, %peer, limit, refused, omitted = line.omitted, "refused a request from a peer that has reached one of the `peer_limits`");
         }
     }
 }

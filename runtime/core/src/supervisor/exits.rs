@@ -5,10 +5,11 @@ use tokio::time::Instant;
 use super::journal::record_in_journal;
 use super::{Supervisor, owner};
 use crate::actor::context::Cx;
+use crate::diagnostics::log_limit::LogRate;
 use crate::diagnostics::problems::Problem;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Child, ChildKey, Input, Restart};
-use crate::reason::ExitReason;
+use crate::reason::{ExitClass, ExitReason};
 
 /// The normal exit of a permanent child, which is restarted although it may have finished.
 #[derive(Debug)]
@@ -18,7 +19,7 @@ pub(super) struct NormalExit {
 }
 
 /// Whether a remote child's `Killed` only means that its node is shutting down, and that the child must run elsewhere.
-fn has_stopped_with_node(pid: &AnyPid, reason: &ExitReason) -> bool {
+pub(super) fn has_stopped_with_node(pid: &AnyPid, reason: &ExitReason) -> bool {
     // If the session has ended since, the kill may have been part of that node's shutdown.
     let is_unclear = *reason == ExitReason::Killed && !pid.is_local() && !pid.home().has_session();
     is_unclear || pid.has_exited_with_node(reason)
@@ -31,11 +32,11 @@ impl Supervisor {
         key: Option<ChildKey>,
         pid: &AnyPid,
         reason: &ExitReason,
+        has_moved: bool,
         cx: &Cx<Self>,
     ) {
         let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
         let child = key.and_then(|key| self.id_of(key));
-        let has_moved = has_stopped_with_node(pid, reason);
         let state = key.and_then(|key| self.driver.state.children().get(key));
         let is_replaced = state.is_some_and(|state| state.is_replaced_by(reason));
         if has_moved || is_replaced || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
@@ -46,14 +47,18 @@ impl Supervisor {
 
         // Each type has its own limit, so that one which keeps failing does not hide the failure of another.
         let record = key.and_then(|key| self.records.get(&key));
-        let subject = record.map_or("child exited", |record| &record.spec.type_name);
-        if let Some(line) = cx.node().admit_log_line(subject) {
+        let subject = record.map_or("", |record| &record.spec.type_name);
+        if let Some(line) = cx.node().admit_log_line(LogRate::BURST, "child exited", subject) {
             let is_temporary =
                 record.is_none_or(|record| record.spec.restart == Restart::Temporary);
             let advice = if is_temporary { None } else { reason.advice_on_restart() };
             tracing::info!(%node, %supervisor, child, %pid, %reason, advice, omitted = line.omitted, "child exited");
         }
-        let Some(child) = child.filter(|_| reason.kind() != ExitReason::REPLACED) else { return };
+        if reason.class() == ExitClass::Replaced {
+            return;
+        }
+
+        let Some(child) = child else { return };
         if pid.is_local() {
             record_in_journal(supervisor, "Failed", child, reason);
         } else {
@@ -67,11 +72,12 @@ impl Supervisor {
         &self,
         pid: &AnyPid,
         reason: ExitReason,
+        has_moved: bool,
         cx: &Cx<Self>,
     ) -> ExitReason {
         if self.has_finished_remotely(pid, cx) {
             ExitReason::Normal
-        } else if has_stopped_with_node(pid, &reason) {
+        } else if has_moved {
             ExitReason::NoConnection
         } else {
             reason

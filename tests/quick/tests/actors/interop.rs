@@ -101,6 +101,20 @@ async fn the_exit_of_the_ractor_actor_is_that_of_the_pid() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stop_with_a_text_is_not_listed_as_a_failure() {
+    let a = node("a@h");
+    for end in [Message::Stop(Some("enough")), Message::Fail] {
+        let worker = hosted(&a).await;
+        worker.pid.cast(end).unwrap();
+        worker.leaves_nothing(&a).await;
+    }
+
+    let entries = a.journal().entries();
+    let kinds: Vec<_> = entries.iter().map(|(_, entry)| entry.kind).collect();
+    assert!(kinds.contains(&"Error") && !kinds.contains(&"Custom"), "{kinds:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_the_pid_is_that_of_the_ractor_actor() {
     let a = node("a@h");
     let stopped = hosted(&a).await;

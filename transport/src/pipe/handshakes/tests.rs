@@ -115,12 +115,15 @@ async fn handshakes_outlive_a_failed_accept() {
 /// Goal: probes that hang up are counted but not logged, and all failed handshakes are logged as one kind.
 #[tokio::test(start_paused = true)]
 async fn a_thousand_failed_handshakes_are_counted_and_told_once() {
-    for (error, kinds) in [(io::ErrorKind::UnexpectedEof, 0), (io::ErrorKind::InvalidData, 1)] {
+    for (error, warnings) in [(io::ErrorKind::UnexpectedEof, 0), (io::ErrorKind::InvalidData, 1)] {
         let refusals = Handshakes::default().refusals();
         for port in 0..1000 {
             let fails = async { Err(error.into()) };
             assert!(with_timeout(fails, format!("h:{port}"), refusals.clone()).await.is_none());
         }
-        assert_eq!((refusals.count().load(Ordering::Relaxed), refusals.kinds()), (1000, kinds));
+        assert_eq!(
+            (refusals.count().load(Ordering::Relaxed), refusals.warnings()),
+            (1000, warnings)
+        );
     }
 }

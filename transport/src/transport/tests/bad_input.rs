@@ -342,9 +342,9 @@ async fn peer_that_lost_its_session_gets_another_at_once(net: Net) {
 }
 
 /// Goal: unauthenticated connections cannot flood the log, however many arrive. Each kind is logged once immediately, and
-/// then once a minute. All of them are counted.
+/// then every five minutes. All of them are counted.
 #[tokio::test(start_paused = true)]
-async fn a_thousand_unauthenticated_connections_of_each_kind_log_two_lines() {
+async fn a_thousand_unauthenticated_connections_of_each_kind_log_one_line() {
     const COUNT: u64 = 1000;
     let net = Net::memory();
     let a = Node::start(&net, "a").await;
@@ -386,6 +386,6 @@ async fn a_thousand_unauthenticated_connections_of_each_kind_log_two_lines() {
             .unwrap_or_else(|_| panic!("{kind}: {}", counted()));
         assert_eq!(counted(), came, "{kind}");
         told += lines;
-        assert_eq!(a.hub.refusals.kinds(), told, "{kind}");
+        assert_eq!(a.hub.refusals.warnings(), told, "{kind}");
     }
 }

@@ -12,6 +12,10 @@ pub(crate) enum Milestone {
     JoinedGroup = 1 << 2,
     /// The actor takes no more messages.
     Closing = 1 << 3,
+    /// The actor has passivated itself, or its host has found it idle.
+    Passivated = 1 << 4,
+    /// The ractor actor that this actor hosts has stopped without failing.
+    StoppedByRactor = 1 << 5,
     /// An `interop::owning_ref` has asked the actor to stop or to drain.
     #[cfg(feature = "ractor")]
     StoppedByOwningRef = 1 << 6,

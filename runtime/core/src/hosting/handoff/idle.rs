@@ -6,7 +6,7 @@ use super::{Handoff, State};
 use crate::actor::cell::AnyCell;
 use crate::drain::unit::IdleCheck;
 use crate::node::Node;
-use crate::reason::ExitReason;
+use crate::reason::{ExitClass, ExitReason};
 
 /// A guard that is counted while it exists, for example to keep a keyed actor from being passivated.
 #[derive(Debug)]
@@ -92,7 +92,26 @@ impl Handoff {
 
     /// Makes the actor exit with the reason `Idle` when it is drained.
     pub fn note_idle(&self) {
-        self.state.lock().is_idle = true;
+        let mut state = self.state.lock();
+        state.is_idle = true;
+        let actor = state.actor();
+        drop(state);
+
+        if let Some(actor) = actor {
+            actor.core().note_passivated();
+        }
+    }
+
+    /// Whether the actor has exited with `reason` because it was passivated. Valid while the actor is being torn down.
+    #[must_use]
+    pub fn was_passivated(&self, reason: &ExitReason) -> bool {
+        // Most exits need not take the lock.
+        if reason.class() != ExitClass::Idle {
+            return false;
+        }
+
+        let actor = self.state.lock().actor();
+        actor.is_some_and(|actor| actor.core().is_passivated(reason))
     }
 }
 
@@ -124,5 +143,8 @@ impl State {
 
 /// The exit reason of a keyed actor that is passivated.
 pub(crate) fn passivated() -> ExitReason {
-    ExitReason::custom("Idle", "the actor was passivated, and the next message will start it again")
+    ExitReason::custom(
+        ExitReason::IDLE,
+        "the actor was passivated, and the next message will start it again",
+    )
 }

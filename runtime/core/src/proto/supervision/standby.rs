@@ -107,8 +107,8 @@ impl Child {
             return;
         }
 
-        let has_lost_state = self.rules.has_cluster_name && reason.is_of_store();
-        if has_lost_state || reason.kind() == ExitReason::NAME_CONFLICT {
+        let has_lost_state = self.rules.has_cluster_name && reason.class().is_of_store();
+        if has_lost_state || reason.class().is_lost_name() {
             self.standby_attempts = Some(0);
         }
     }
@@ -122,7 +122,7 @@ impl Child {
 
         if let SpawnError::NameTaken(_) = error {
             self.standby_attempts.get_or_insert(0);
-        } else if matches!(error, SpawnError::InitFailed(reason) if reason.is_of_store()) {
+        } else if matches!(error, SpawnError::InitFailed(reason) if reason.class().is_of_store()) {
             // The attempt itself has waited for the store, so the next one needs no longer delay.
             self.standby_attempts = Some(0);
         }
