@@ -20,6 +20,9 @@ type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 #[tokio::main]
 async fn main() -> Outcome {
+    let levels = std::env::var("RUST_LOG").unwrap_or_default();
+    tracing_subscriber::fmt().with_env_filter(levels).with_writer(std::io::stderr).init();
+
     let args: Vec<String> = std::env::args().skip(1).collect();
     let own = std::env::current_exe()?;
     match &args[..] {

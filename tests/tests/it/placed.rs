@@ -1,9 +1,9 @@
 //! Singletons and keyed actors in real processes: the `carts` example, and the shell's commands.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
-use starlings_fixtures::DEADLINE;
+use starlings_fixtures::{DEADLINE, assert_no_mistake_is_logged};
 
 use crate::binary::example;
 use crate::shell::Shell;
@@ -11,8 +11,12 @@ use crate::shell::Shell;
 /// Runs the self-checking example for one round, or for 20 with `STARLINGS_TEST_MANY`.
 fn carts(args: &[&str]) {
     let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { "20" } else { "1" };
-    let status = Command::new(example("carts")).arg(rounds).args(args).status();
-    assert!(status.unwrap().success());
+    let mut command = Command::new(example("carts"));
+    command.arg(rounds).args(args).env("RUST_LOG", "warn").stdout(Stdio::inherit());
+    let output = command.output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{log}");
+    assert_no_mistake_is_logged(&log);
 }
 
 // promise: keyed.move

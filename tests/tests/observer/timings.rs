@@ -41,6 +41,39 @@ async fn handlers_and_calls_are_timed_by_type_and_method() {
     assert!((49_000.0..51_000.0).contains(&rings), "{rings}");
 }
 
+struct Clock;
+
+#[actor(name = "shop.clock")]
+impl Clock {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.continue_with(7_u8);
+        Self
+    }
+
+    #[info]
+    fn tick(&self, _: u8, cx: &mut Cx<Self>) {
+        cx.continue_with("jam");
+    }
+
+    #[info]
+    fn jam(&self, why: &'static str) -> Result<(), &'static str> {
+        Err(why)
+    }
+}
+
+#[tokio::test]
+async fn the_info_methods_of_a_type_share_one_series() {
+    let node = alone().await;
+    let clock = node.spawn::<Clock>(()).await.unwrap();
+    node.monitor(&clock).await;
+
+    let metrics = metrics(&node).await;
+    let labels = r#"type="shop.clock",method="(events)""#;
+    assert_eq!(value(&metrics, "starlings_handler_duration_seconds_count", labels), 2.0);
+    assert_eq!(value(&metrics, "starlings_method_crashes_total", labels), 1.0);
+    assert!(!metrics.contains(r#"method="tick""#), "{metrics}");
+}
+
 #[tokio::test]
 async fn keys_and_reasons_add_no_series() {
     let node = alone().await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use auction::lot::{Bid, Lot};
 use auction::mail::Mail;
+use starlings_fixtures::assert_no_mistake_is_logged;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
@@ -38,6 +39,7 @@ fn run(postgres: Option<String>) -> usize {
         }
         inject_faults(&mut cluster, load);
     });
+    assert_no_mistake_is_logged(&cluster.log());
     check(&cluster, load)
 }
 

@@ -1,6 +1,6 @@
 //! The lobby under load, while its nodes fail and are replaced.
 
-use starlings_fixtures::secs;
+use starlings_fixtures::{assert_no_mistake_is_logged, secs};
 use tokio::time::Instant;
 
 use crate::browser::Browser;
@@ -29,7 +29,7 @@ fn matches_keep_their_scores_and_users_stay_through_a_pause_a_kill_and_a_rolling
     let warnings = cluster.warnings_from(log_start);
     assert!(warnings.is_empty(), "the rolling restart has caused warnings: {warnings:#?}");
     assert!(!cluster.has_made_files());
-    assert!(!cluster.log().contains("no handler for this event"));
+    assert_no_mistake_is_logged(&cluster.log());
 
     let Some(browser) = Browser::open(&cluster.observer_url()) else { return };
     browser.shows("#summary", &["Connected and healthy"]);

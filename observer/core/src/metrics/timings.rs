@@ -15,6 +15,9 @@ pub(super) const REPORT: &str = "timings";
 /// a method keeps its series. The rest are summed as `other`.
 const METHODS_MAX: usize = 200;
 
+/// The label under which all `#[info]` methods of a type are summed. The report lists them directly after a row of this name.
+const EVENTS: &str = "(events)";
+
 /// The two metrics of one operation. The name of the counter lacks its suffix `_total`.
 struct Family {
     operation: &'static str,
@@ -109,10 +112,17 @@ fn read(report: &Report, operation: &str, buckets: &[String]) -> OrdMap<Labels, 
     let value = |row, column: &str| report.cell(row, column).and_then(number).unwrap_or(0.0);
     let rows = (0..report.rows.len()).filter(|row| text(*row, "operation") == Some(operation));
     let mut series: OrdMap<Labels, Figures> = OrdMap::new();
-    for (place, row) in rows.enumerate() {
+    let mut methods_len = 0;
+    for row in rows {
+        let is_for_events = report.cell(row, "is_for_events") == Some(&Cell::from(true));
+        if !is_for_events || text(row, "method") == Some(EVENTS) {
+            methods_len += 1;
+        }
+
         let label = |column| {
-            let text = text(row, column)?;
-            Some((column, label_value(if place < METHODS_MAX { text } else { "other" })))
+            let text =
+                if is_for_events && column == "method" { EVENTS } else { text(row, column)? };
+            Some((column, label_value(if methods_len <= METHODS_MAX { text } else { "other" })))
         };
         let figures =
             series.entry(["type", "method"].into_iter().filter_map(label).collect()).or_default();

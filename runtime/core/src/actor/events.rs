@@ -6,6 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "streams")]
 use crate::actor::tasks::TaskDone;
 use crate::diagnostics::trace::TraceContext;
 use crate::drain::following::WorkToken;
@@ -13,8 +14,6 @@ use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
-
-const LOG_TARGET: &str = "starlings_runtime::actor::info";
 
 /// Identifies one monitor. It is unique on the node that created the monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -98,10 +97,16 @@ struct Inner {
 
 /// Why a warning is logged if the actor has no handler for an event.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Concern {
+pub(crate) enum Concern {
     Failure,
+    /// The actor has scheduled the event for itself.
+    Timer,
+    /// The event comes from a watch, a monitor or a subscription.
+    Watch,
     /// All items of a stream have one type, so one warning covers them.
+    #[cfg_attr(not(feature = "streams"), expect(dead_code, reason = "only streams have items"))]
     FirstItem,
+    #[cfg_attr(not(feature = "streams"), expect(dead_code, reason = "only streams have an end"))]
     EndOfStream,
 }
 
@@ -119,13 +124,17 @@ pub(crate) struct WaitingEvent {
 
 impl WaitingEvent {
     pub(crate) fn new(event: impl Event) -> Self {
-        Self { event: Box::new(event), follows: TraceContext::current().map(Box::new) }
+        Self { event: Box::new(event), follows: current_trace() }
     }
 
     pub(crate) fn into_info(self) -> Info {
-        let content = Content::Other(self.event);
-        Info(Box::new(Inner { content, follows: self.follows, token: None, concern: None }))
+        Info::following(Content::Other(self.event), self.follows).with(Concern::Timer)
     }
+}
+
+#[inline]
+fn current_trace() -> Option<Box<TraceContext>> {
+    TraceContext::current().map(Box::new)
 }
 
 /// A value that can be sent to an actor as an event. Every `Debug + Send + 'static` type implements this trait.
@@ -161,7 +170,7 @@ impl Info {
 
     /// Wraps an event that continues the running handler.
     pub(crate) fn continuing(event: impl Event, node: &Node) -> Self {
-        let mut info = Self::new(event);
+        let mut info = Self::new(event).with(Concern::Timer);
         info.0.token = WorkToken::current(node.own_peer());
         info
     }
@@ -171,11 +180,11 @@ impl Info {
         self.0.token.as_ref()
     }
 
-    /// Wraps an event that reports a failure.
-    pub(crate) fn failure(event: impl Event) -> Self {
-        let mut info = Self::new(event);
-        info.0.concern = Some(Concern::Failure);
-        info
+    /// Makes it a warning if the actor has no handler for this event.
+    #[inline]
+    pub(crate) fn with(mut self, concern: Concern) -> Self {
+        self.0.concern = Some(concern);
+        self
     }
 
     /// Wraps an item of a stream.
@@ -190,24 +199,28 @@ impl Info {
     #[cfg(feature = "streams")]
     pub(crate) fn end_of_stream(done: TaskDone<()>) -> Self {
         let concern = if done.result.is_ok() { Concern::EndOfStream } else { Concern::Failure };
-        let mut info = Self::new(done);
-        info.0.concern = Some(concern);
-        info
+        Self::new(done).with(concern)
     }
 
     fn of(content: Content) -> Self {
-        let follows = TraceContext::current().map(Box::new);
+        Self::following(content, current_trace())
+    }
+
+    #[inline]
+    fn following(content: Content, follows: Option<Box<TraceContext>>) -> Self {
         Self(Box::new(Inner { content, follows, token: None, concern: None }))
     }
 
-    /// Whether the event reports the failure of something on which the actor relies.
-    pub(crate) fn reports_failure(&self) -> bool {
-        let reason = match &self.0.content {
-            Content::Down(down) => Some(&down.reason),
-            Content::Other(_) => self.get::<Exit>().map(|exit| &exit.reason),
-        };
+    /// Returns why the actor needs a handler for this event, or `None` if it may ignore the event.
+    pub(crate) fn concern(&self) -> Option<Concern> {
         let is_bad = |reason| !matches!(reason, &ExitReason::Normal | &ExitReason::Shutdown);
-        self.0.concern == Some(Concern::Failure) || reason.is_some_and(is_bad)
+        if let Content::Down(down) = &self.0.content {
+            return Some(if is_bad(&down.reason) { Concern::Failure } else { Concern::Watch });
+        }
+        if self.get::<Exit>().is_some_and(|exit| is_bad(&exit.reason)) {
+            return Some(Concern::Failure);
+        }
+        self.0.concern
     }
 
     /// Returns the trace context of the message whose handler caused this event, if it is known.
@@ -271,29 +284,5 @@ impl Info {
 impl fmt::Debug for Info {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.event().fmt(f)
-    }
-}
-
-/// Logs an event for which the actor has no handler. An event that reports a failure is logged as a warning, because
-/// the actor will not notice that failure. So are the first item and the end of a stream.
-/// The macro calls this if no `#[info]` method takes the event.
-#[doc(hidden)]
-pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
-    log_unhandled(node, pid, info);
-}
-
-fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
-    // Subscriptions end when their node stops.
-    let expects_ends = node.is_leaving() || node.is_closing();
-    let node = node.name();
-    let event = info.type_name();
-    if info.reports_failure() {
-        tracing::warn!(target: LOG_TARGET, %node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
-    } else if info.0.concern == Some(Concern::FirstItem) {
-        tracing::warn!(target: LOG_TARGET, %node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
-    } else if info.0.concern == Some(Concern::EndOfStream) && !expects_ends {
-        tracing::warn!(target: LOG_TARGET, %node, %pid, "a stream has ended, and its actor keeps running without it: add an #[info] method for `TaskDone<()>`, which may call `cx.stop` or open the stream again");
-    } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
-        tracing::debug!(target: LOG_TARGET, %node, %pid, event, "no handler for this event");
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::diagnostics::awaiting::Wait;
-use crate::diagnostics::timings::{GOLDEN_STEP, MethodTimings, Sample, TypeTimings};
+use crate::diagnostics::timings::{GOLDEN_STEP, Handles, MethodTimings, Sample, TypeTimings};
 use crate::lazy::Outlined;
 use crate::proto::splitmix::splitmix64;
 use crate::scheduling::time_slice;
@@ -92,6 +92,17 @@ impl Activity {
         }
     }
 
+    /// Records which `#[info]` method handles the event that has begun with the index `events`.
+    ///
+    /// Not inlined, so that its code is not repeated for each such method.
+    #[inline(never)]
+    pub(crate) fn note_info_method(&self, events: usize, info_method: usize) {
+        // A durable actor may run an `#[info]` method within the handler of a message.
+        if self.handler.load(Relaxed) == events as u16 {
+            self.handler.store((events + 1 + info_method) as u16, Relaxed);
+        }
+    }
+
     /// Records that the next handler is that of a periodic timer.
     pub(crate) fn note_tick(&self) {
         let next = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
@@ -127,7 +138,12 @@ impl Activity {
     fn finish_timed(&self) {
         self.is_timed.store(false, Relaxed);
         let sample = self.details.lock().as_mut().and_then(|details| details.sample.take());
-        if let Some(sample) = sample {
+        if let Some(mut sample) = sample {
+            if let Some(method) = self.running()
+                && method.handles == Handles::OwnEvent
+            {
+                sample.move_to(&method.handlers);
+            }
             let elapsed = sample.elapsed();
             sample.record(elapsed);
             self.note_time(elapsed);
@@ -141,7 +157,7 @@ impl Activity {
     }
 
     fn note_time(&self, handler: Duration) {
-        let Some(method) = self.running() else { return };
+        let Some(method) = self.begun() else { return };
         let before = method.slow_for.load(Relaxed);
         let after = time_slice::slow_for(handler).max(before.saturating_sub(1));
         // All actors of the type read this count for each message, so it is written only if it changes.
@@ -214,6 +230,10 @@ impl Activity {
         self.methods.first().is_some_and(|method| method.is_built_in)
     }
 
+    pub(super) fn is_durable(&self) -> bool {
+        self.methods.first().is_some_and(|method| method.is_durable)
+    }
+
     /// Whether this is the waker of the actor's own task.
     pub(crate) fn is_woken_by(&self, waker: &Waker) -> bool {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
@@ -230,9 +250,9 @@ impl Activity {
         self.details.lock().as_ref().is_some_and(|details| details.owes_replies)
     }
 
-    /// Whether the actor is in the handler of an event. All events share the last index.
+    /// Whether the actor is in the handler of an event.
     pub(crate) fn is_handling_event(&self) -> bool {
-        usize::from(self.handler.load(Relaxed)) + 1 == self.methods.len()
+        self.running().is_some_and(|method| method.handles != Handles::Messages)
     }
 
     /// Whether the actor is in `init`.
@@ -308,6 +328,12 @@ impl Activity {
 
     fn running(&self) -> Option<&MethodTimings> {
         self.methods.get(usize::from(self.handler.load(Relaxed)))
+    }
+
+    /// Like [`Activity::running`], but for an event it returns the entry that all events begin with.
+    fn begun(&self) -> Option<&MethodTimings> {
+        let up_to_running = self.methods.get(..=usize::from(self.handler.load(Relaxed)))?;
+        up_to_running.iter().rfind(|method| method.handles != Handles::OwnEvent)
     }
 
     fn handler_name(&self) -> Option<&'static str> {

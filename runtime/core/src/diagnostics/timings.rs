@@ -56,7 +56,7 @@ const HALVINGS_MAX: u32 = 10;
 /// 2^32 divided by the golden ratio. Its multiples are spread evenly, and do not resonate with periodic traffic.
 pub(crate) const GOLDEN_STEP: u32 = 0x9E37_79B9;
 
-/// The method name under which an actor's events (`#[info]` methods) are timed.
+/// The method name of the events that no `#[info]` method takes, such as the closures of `Cx::then`.
 const EVENTS: &str = "(events)";
 
 thread_local! {
@@ -99,6 +99,8 @@ pub struct TimingSummary {
     pub type_name: Option<&'static str>,
     /// The method, for handlers and calls.
     pub method: Option<&'static str>,
+    /// Whether the method handles events.
+    pub is_for_events: bool,
     /// Whether the actor type is one of the library's own.
     pub is_built_in: bool,
     /// The number of operations in each bucket of [`BUCKET_BOUNDS`], and then the number of longer ones.
@@ -115,6 +117,8 @@ pub(crate) struct MethodTimings {
     pub(crate) type_name: &'static str,
     pub(crate) name: &'static str,
     pub(crate) is_built_in: bool,
+    pub(crate) is_durable: bool,
+    pub(crate) handles: Handles,
     /// The runs of its handler on this node.
     pub(crate) handlers: Timing,
     /// For how many more samples the method counts as slow: see [`time_slice`](crate::scheduling::time_slice).
@@ -123,8 +127,19 @@ pub(crate) struct MethodTimings {
     pub(crate) calls: Timing,
 }
 
-/// The timings of each of an actor type's methods, followed by those of its events. The outer `Arc` belongs to
-/// [one thread](crate::node::per_thread).
+/// What a method of an actor type handles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handles {
+    Messages,
+    /// Every event begins here, before its method is known. So this entry decides for all events which ones are sampled,
+    /// and whether they are slow.
+    AnyEvent,
+    /// The events of one `#[info]` method.
+    OwnEvent,
+}
+
+/// The timings of an actor type's calls and casts, then of [`EVENTS`], and then of its `#[info]` methods. The outer `Arc`
+/// belongs to [one thread](crate::node::per_thread).
 pub(crate) type TypeTimings = Arc<Padded<Arc<[MethodTimings]>>>;
 
 /// Returns the methods of an actor type that other nodes can reach.
@@ -143,6 +158,15 @@ pub(crate) struct Timings {
 struct TimedType {
     id: TypeId,
     methods: Arc<[MethodTimings]>,
+    wire_methods: Option<WireMethods>,
+}
+
+/// The facts about an actor type that are needed only at its first use.
+struct Description {
+    type_name: &'static str,
+    is_built_in: bool,
+    is_durable: bool,
+    info_names: &'static [&'static str],
     wire_methods: Option<WireMethods>,
 }
 
@@ -213,6 +237,7 @@ impl Timing {
             operation,
             type_name: of.map(|method| method.type_name),
             method: of.map(|method| method.name),
+            is_for_events: of.is_some_and(|method| method.handles != Handles::Messages),
             is_built_in: of.is_some_and(|method| method.is_built_in),
             buckets: self.histogram.buckets.each_ref().map(|count| count.load(Relaxed)),
             sum: Duration::from_micros(self.histogram.sum_micros.load(Relaxed)),
@@ -231,6 +256,11 @@ impl Sample {
         self.record(self.elapsed());
     }
 
+    /// Counts this sample towards another timing than the one that has begun it.
+    pub(crate) fn move_to(&mut self, timing: &Timing) {
+        self.histogram = Arc::clone(&timing.histogram);
+    }
+
     pub(crate) fn record(&self, elapsed: Duration) {
         let index = BUCKET_BOUNDS.partition_point(|bound| *bound < elapsed);
         if let Some(bucket) = self.histogram.buckets.get(index) {
@@ -246,7 +276,7 @@ impl Timings {
     fn of_type(
         &self,
         id: TypeId,
-        describe: fn() -> (&'static str, bool, Option<WireMethods>),
+        describe: fn() -> Description,
         names: &'static [&'static str],
         interfaces: &'static [Implementation],
     ) -> TypeTimings {
@@ -255,17 +285,25 @@ impl Timings {
             if let Some(known) = types.iter().find(|it| it.id == id) {
                 return Arc::clone(&known.methods);
             }
-            let (type_name, is_built_in, wire_methods) = describe();
-            let method = |name| MethodTimings {
+            let Description { type_name, is_built_in, is_durable, info_names, wire_methods } =
+                describe();
+            let method = |name, handles| MethodTimings {
                 type_name,
                 name,
                 is_built_in,
+                is_durable,
+                handles,
                 handlers: Timing::default(),
                 slow_for: AtomicU8::new(0),
                 calls: Timing::default(),
             };
-            let methods: Arc<[_]> =
-                method_names(names, interfaces).chain([EVENTS]).map(method).collect();
+            let mut methods: Vec<_> = method_names(names, interfaces)
+                .map(|name| method(name, Handles::Messages))
+                .collect();
+            methods.push(method(EVENTS, Handles::AnyEvent));
+            methods.extend(info_names.iter().map(|name| method(name, Handles::OwnEvent)));
+
+            let methods: Arc<[_]> = methods.into();
             types.push(TimedType { id, methods: Arc::clone(&methods), wire_methods });
             methods
         };
@@ -276,8 +314,13 @@ impl Timings {
 
 impl Node {
     pub(crate) fn timings_of<A: Actor>(&self) -> TypeTimings {
-        let describe =
-            || (type_name::<A>(), A::IS_BUILT_IN, A::wire().map(|wire| wire.remote.methods));
+        let describe = || Description {
+            type_name: type_name::<A>(),
+            is_built_in: A::IS_BUILT_IN,
+            is_durable: A::IS_DURABLE,
+            info_names: A::INFO_NAMES,
+            wire_methods: A::wire().map(|wire| wire.remote.methods),
+        };
         self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES, A::INTERFACES)
     }
 
@@ -312,7 +355,9 @@ impl Node {
         let mut all: Vec<_> = by_name.lock().iter().map(|(name, it)| it.read(name, None)).collect();
         for method in types.lock().iter().flat_map(|it| it.methods.iter()) {
             all.push(method.handlers.read("handler", Some(method)));
-            all.push(method.calls.read("call", Some(method)));
+            if method.handles != Handles::OwnEvent {
+                all.push(method.calls.read("call", Some(method)));
+            }
         }
         all
     }
