@@ -1,16 +1,11 @@
 //! An unchanged ractor actor is spawned on another node, and then fails over as a cluster singleton.
 
-use std::time::Duration;
-
 use starlings::interop::{self, ractor};
 use starlings::prelude::*;
-use starlings::until;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, call, cast};
 
 /// The time limit for each wait in this example.
-const SOON: Duration = Duration::from_secs(10);
-
 /// An ordinary ractor actor. Its argument is its number of sheets.
 struct Printer;
 
@@ -58,7 +53,7 @@ async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
-    a.connect(b.name(), b.address().as_deref()).await?;
+    a.connect_to(b.name()).at(b.address().ok_or("b is not listening")?).await?;
 
     // The pid of a hosted actor has a method for each variant.
     let pid = a.on(b.name()).spawn::<HostedPrinter>(10).await?;
@@ -75,7 +70,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (node, sheets) in [(&b, 100), (&a, 200)] {
         let child = spec::<HostedPrinter>(sheets).cluster_name("printer");
         Supervisor::one_for_one().child(child).start(node).await?;
-        until(SOON, async || a.names().whereis("printer").is_some()).await?;
+        a.names().get::<HostedPrinter>("printer").pid().await?;
     }
 
     // Existing ractor code gets a plain `ActorRef`.

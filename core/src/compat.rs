@@ -32,31 +32,37 @@ pub use starlings_runtime::Escaped as Plain;
 pub use starlings_tables::{HaltReason as Halt, NoQuorumCause as Cause, PendingWrite as Unsettled};
 
 /// The earlier name of [`LocalNode`](crate::discovery::LocalNode).
+#[doc(hidden)]
 #[cfg(feature = "net")]
 #[deprecated = "renamed to `LocalNode`"]
 pub type Here = starlings_discovery::LocalNode;
 
 /// The earlier name of [`DiscoveryError`](crate::discovery::DiscoveryError).
+#[doc(hidden)]
 #[cfg(feature = "net")]
 #[deprecated = "renamed to `DiscoveryError`"]
 pub type LookError = starlings_discovery::DiscoveryError;
 
 /// The earlier name of [`StrategyStatus`](crate::discovery::StrategyStatus).
+#[doc(hidden)]
 #[cfg(feature = "net")]
 #[deprecated = "renamed to `StrategyStatus`"]
 pub type Looking = starlings_discovery::StrategyStatus;
 
 /// The earlier name of [`NamedNode`](crate::discovery::NamedNode).
+#[doc(hidden)]
 #[cfg(feature = "net")]
 #[deprecated = "renamed to `NamedNode`"]
 pub type Named = starlings_discovery::NamedNode;
 
 /// The earlier name of [`Claim`](crate::names::Claim).
+#[doc(hidden)]
 #[cfg(feature = "registry")]
 #[deprecated = "renamed to `Claim`"]
 pub type Claiming = starlings_registry::Claim;
 
 /// The earlier name of [`TooManyFacts`](crate::names::TooManyFacts).
+#[doc(hidden)]
 #[cfg(feature = "registry")]
 #[deprecated = "renamed to `TooManyFacts`"]
 pub type Full = starlings_registry::TooManyFacts;

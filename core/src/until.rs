@@ -25,8 +25,7 @@ pub struct NeverTrue {
 /// # use starlings::prelude::*;
 /// # use std::time::Duration;
 /// # async fn doc(node: Node) -> Result<(), Box<dyn std::error::Error>> {
-/// let names = node.names();
-/// starlings::until(Duration::from_secs(10), async || names.whereis("leader").is_some()).await?;
+/// starlings::until(Duration::from_secs(10), async || node.nodes().len() >= 2).await?;
 /// # Ok(()) }
 /// ```
 ///

@@ -194,6 +194,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// # Errors
     /// `BadValue` or `WrongKey` if the table was written with other types. `NoQuorum` until the local replica has caught up
     /// for the first time, and `NoReplica` on a node that has none.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("examples/table/get.md"))]
     pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         K: Borrow<Q>,
@@ -257,6 +261,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     ///
     /// # Cancel safety
     /// A write that is dropped may still be committed.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("examples/table/put.md"))]
     pub fn put<Q: ToKey + ?Sized>(
         &self,
         key: &Q,

@@ -168,6 +168,7 @@ impl fmt::Debug for Changes {
     }
 }
 
+/// # Streams of changes
 impl Cache {
     /// Returns a stream of the current entries whose keys start with `prefix`, followed by every change to such keys.
     ///

@@ -47,6 +47,7 @@ pub struct CacheMap<V> {
     value: PhantomData<fn(V) -> V>,
 }
 
+/// # Sets and maps
 impl Cache {
     /// Returns a handle to the replicated set with this name. A set that was never written to is empty.
     #[must_use]

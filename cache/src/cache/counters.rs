@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{Cache, CacheError};
 use crate::proto::entry::Entry;
 
+/// # Counters
 impl Cache {
     /// Adds `change`, which may be negative, to a replicated counter, and returns its new value on this node.
     ///

@@ -102,6 +102,7 @@ impl Drop for Loading<'_> {
     }
 }
 
+/// # Loading missing values
 impl Cache {
     /// Starts a load, or joins the one in progress. A load that began before the key was last written or removed is not
     /// joined, and serves only the callers that already wait for it.

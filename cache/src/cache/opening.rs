@@ -109,12 +109,20 @@ pub trait OpenCaches {
     ///
     /// # Errors
     /// `BadName` and `NotStarted`; `Storage` if its file cannot be used.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("../examples/node/open_cache.md"))]
     fn open_cache(&self, name: &str) -> CacheOpening;
 
     /// Returns a cache that is already open on this node.
     ///
     /// # Errors
     /// `NotOpen`.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("../examples/node/cache.md"))]
     fn cache(&self, name: &str) -> Result<Cache, CacheError>;
 }
 

@@ -9,13 +9,8 @@ use super::{Cache, CacheEntry, CacheError};
 use crate::proto::entry::Entry;
 use crate::proto::state::key_behind;
 
+/// # Reading
 impl Cache {
-    /// Returns the entry of a key from the local replica, without copying its value.
-    #[must_use]
-    pub fn entry(&self, key: &[u8]) -> Option<CacheEntry> {
-        self.find(key).map(CacheEntry)
-    }
-
     /// Returns the value of a key from the local replica.
     ///
     /// Read a value as the type that it was written with. An integer type of another size also works if it has the same
@@ -23,9 +18,19 @@ impl Cache {
     ///
     /// # Errors
     /// `BadValue` if the stored value is not a `T`.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("../examples/cache/get.md"))]
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, CacheError> {
         let Some(entry) = self.entry(key.as_bytes()) else { return Ok(None) };
         Ok(Some(entry.read()?))
+    }
+
+    /// Returns the entry of a key from the local replica, without copying its value.
+    #[must_use]
+    pub fn entry(&self, key: &[u8]) -> Option<CacheEntry> {
+        self.find(key).map(CacheEntry)
     }
 
     /// Returns a copy of a key's value as bytes. [`Cache::entry`] reads them without copying.

@@ -5,7 +5,16 @@ use serde::de::DeserializeOwned;
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::entry::Entry;
 
+/// # Removing
 impl Cache {
+    /// Removes a key from the local replica immediately, and sends the removal to all other replicas.
+    ///
+    /// Only the writes that this node has seen are removed, so a concurrent put wins over the removal. Returns `false` if
+    /// the key has no value, or the cache is closing or closed; [`Cache::try_remove`] distinguishes the two cases.
+    pub fn remove(&self, key: &str) -> bool {
+        self.remove_bytes(key.as_bytes())
+    }
+
     /// Removes a key, and returns its value.
     ///
     /// For a counter, it removes only the amount that it returns, so other nodes can keep counting.
@@ -32,14 +41,6 @@ impl Cache {
             }
             state.remove(entry.key(), outbox).is_some()
         })
-    }
-
-    /// Removes a key from the local replica immediately, and sends the removal to all other replicas.
-    ///
-    /// Only the writes that this node has seen are removed, so a concurrent put wins over the removal. Returns `false` if
-    /// the key has no value, or the cache is closing or closed; [`Cache::try_remove`] distinguishes the two cases.
-    pub fn remove(&self, key: &str) -> bool {
-        self.remove_bytes(key.as_bytes())
     }
 
     /// Like [`Cache::remove`], for a key that is raw bytes.

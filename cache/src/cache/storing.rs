@@ -141,6 +141,7 @@ impl CacheFile {
     }
 }
 
+/// # Saving to a file
 impl Cache {
     /// Waits until all changes that this node has made or received so far are on disk.
     ///

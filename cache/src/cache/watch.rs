@@ -52,6 +52,7 @@ pub struct CacheLagged {
 /// The number of changes that are sent under one lock of the cache, which takes about 1 ms.
 const SENT_AT_ONCE: usize = 1024;
 
+/// # Watching from an actor
 impl Cache {
     /// Subscribes a local actor to changes of the keys that start with `prefix`, and returns their current entries.
     ///

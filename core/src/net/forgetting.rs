@@ -31,3 +31,16 @@ impl ForgetNode for Node {
         Box::pin(starlings_replication::forget(self, self.name(), gone))
     }
 }
+
+/// Like [`ForgetNode::forget_node`], but `coordinator` tells the cluster. The shell uses this.
+///
+/// # Errors
+/// Any [`ForgetError`].
+#[doc(hidden)]
+pub async fn forget_on(
+    node: &Node,
+    coordinator: &NodeId,
+    gone: &NodeId,
+) -> Result<bool, ForgetError> {
+    starlings_replication::forget(node, coordinator, gone).await
+}

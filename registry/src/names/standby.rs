@@ -53,6 +53,7 @@ pub struct Standbys {
     pub next: Vec<AnyPid>,
 }
 
+/// # Singletons and their standbys
 impl Names {
     /// Lists the cluster singletons that supervisors on connected nodes declare, sorted by name. Their names are in the
     /// default scope.

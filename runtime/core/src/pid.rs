@@ -261,6 +261,7 @@ pub(crate) enum Locality<A: Actor> {
     Remote(AnyPid),
 }
 
+/// # Erasing the type
 impl<A: Actor> Pid<A> {
     pub(crate) fn local(cell: Arc<ActorCell<A>>) -> Self {
         Self { extras: PidExtras(Locality::Local(cell)), redirect: None }
@@ -293,6 +294,10 @@ impl<A: Actor> Pid<A> {
     }
 
     /// The same pid without its type.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("examples/pid/any.md"))]
     #[must_use]
     pub fn any(&self) -> &AnyPid {
         self.locality().any()

@@ -38,9 +38,14 @@ pub struct Monitor {
     waiting: Waiting,
 }
 
+/// # Waiting for an actor to exit
 impl Node {
     /// Monitors an actor from code that is not an actor. The returned future resolves to a [`Down`] when the actor
     /// exits or its node is lost. Modelled on `erlang:monitor/2`.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("../examples/node/monitor.md"))]
     pub fn monitor(&self, pid: &impl AsRef<AnyPid>) -> Monitor {
         let (sender, down) = oneshot::channel();
         let slot = Mutex::new(Some(sender));

@@ -21,6 +21,9 @@ use crate::remote::send_options::SendOptions;
 use crate::remote::wire::Header;
 use crate::scheduling::task_or_thread::is_thread_killed;
 
+/// # Sending messages
+///
+/// An actor that is written with `#[actor]` also has a method here for each of its handlers, such as `counter.add(2)`.
 impl<A: Actor> Pid<A> {
     /// Sends a one-way message, without waiting.
     ///

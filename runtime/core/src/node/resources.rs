@@ -47,6 +47,7 @@ impl fmt::Debug for Resources {
     }
 }
 
+/// # Resources
 impl Node {
     /// Returns a clone of the value of this type that was passed to `provide` on the node's builder.
     ///

@@ -28,7 +28,7 @@ pub struct Hold {
     peer: NodeId,
 }
 
-/// Keeping idle sessions open.
+/// # Keeping idle sessions open
 impl Node {
     /// Keeps the session with `peer`, and any later one, from being closed when it is idle, until the returned [`Hold`]
     /// is dropped. This does not connect to the peer, and a session may still end for any other reason.

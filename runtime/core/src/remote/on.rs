@@ -24,6 +24,8 @@ impl On {
         Spawn::on(self.node.clone(), self.place.clone(), args)
     }
 
+    /// Prefer [`On::get`] to send messages, or [`On::named`] for a typed pid.
+    ///
     /// Finds the actor that has a local name on the selected node.
     ///
     /// # Errors
