@@ -65,7 +65,7 @@ fn checks(host: &Host) -> TokenStream {
     let is_named = host.options.name.is_some();
 
     let size = quote_spanned!(actor.span()=> [(); ::core::mem::size_of::<#actor>()]);
-    let mut checks = quote_spanned!(actor.span()=> generated::check_no_fields::<#size>(););
+    let mut checks = bound_check(&quote_spanned!(actor.span()=> #size: generated::NoFields));
     if is_named && host.options.spawnable {
         let arguments = quote_spanned!(actor.span()=> generated::Arguments<#actor>);
         checks.extend(quote_spanned!(actor.span()=> generated::check_arguments::<#arguments>();));
@@ -96,7 +96,7 @@ fn field_checks(Field { role, ty: written, .. }: &Field, is_sent: bool) -> Token
             generated::check_field::<#ty>();
         },
         Role::Port(answer) => {
-            let mut checks = quote!(generated::check_port::<#written>(););
+            let mut checks = bound_check(&quote_spanned!(at=> #written: generated::Port));
             if is_sent {
                 checks.extend(quote!(generated::check_field::<#answer>();));
             }
@@ -104,6 +104,11 @@ fn field_checks(Field { role, ty: written, .. }: &Field, is_sent: bool) -> Token
         }
         Role::Value(_) | Role::Address(_) => TokenStream::new(),
     }
+}
+
+/// Generates a check as a signature, because the compiler reports those before the bodies of the host's async methods.
+fn bound_check(bound: &TokenStream) -> TokenStream {
+    quote!(fn _check() where #bound {})
 }
 
 /// Generates the host's method for a variant.

@@ -91,12 +91,6 @@ impl<T> Written<RpcReplyPort<T>> {
     pub const ALIAS: Alias = Alias;
 }
 
-/// Compiles only if `T` is an empty array.
-pub const fn check_no_fields<T: NoFields>() {}
-
-/// Compiles only if the field is a port.
-pub const fn check_port<T: Port>() {}
-
 /// Compiles only if the field is no alias.
 pub const fn check_no_alias<T: NoAlias>(_: &T) {}
 

@@ -33,15 +33,6 @@ impl Lifeline {
         }
     }
 
-    /// Kills the relay, unless it has ended.
-    pub(super) fn abort(&self) {
-        if self.end.set(ExitReason::Killed).is_ok()
-            && let Some(relay) = self.work.actor()
-        {
-            relay.kill();
-        }
-    }
-
     pub(super) fn set_backlog(&self, has_backlog: bool) {
         self.has_backlog.store(has_backlog, Ordering::Release);
         self.changed.notify_waiters();

@@ -3,8 +3,11 @@
 use starlings::interop::ractor::{Actor, ActorStatus, call, cast};
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::log_to;
+use tempfile::NamedTempFile;
 
 use super::actors::*;
+use super::clerk::{Farewell, HostedClerk, HostedClerkMethods as _};
 use super::{MINUTE, Outcome, SECOND, far_till, on_two_nodes};
 
 fn jammed() -> ExitReason {
@@ -105,4 +108,24 @@ fn a_host_exits_with_an_actor_that_has_another_supervisor() {
         assert_eq!(down.await.reason.kind(), "Unknown");
         Ok(())
     });
+}
+
+#[test]
+fn the_log_of_a_restart_says_how_to_finish() {
+    let file = NamedTempFile::new().unwrap();
+    let log = tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap());
+    let _logging = log_to(log.finish());
+    on_two_nodes(async |_, a, _| {
+        let child = spec::<HostedClerk>(Farewell::Returns).transient().name("clerk");
+        Supervisor::one_for_one().child(child).start(&a).await?;
+        let first = a.named::<HostedClerk>("clerk").unwrap();
+        first.quit(Some("done".to_owned()))?;
+
+        let is_restarted = async || a.named::<HostedClerk>("clerk").is_some_and(|pid| pid != first);
+        Ok(until(MINUTE, is_restarted).await?)
+    });
+
+    let text = std::fs::read_to_string(file.path()).unwrap();
+    let advises = |line: &str| line.contains("Stopped: done") && line.contains("`stop(None)`");
+    assert!(text.lines().any(advises), "{text}");
 }
