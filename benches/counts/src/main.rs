@@ -1,9 +1,10 @@
 //! Repeats one operation between two calls of [`boundary`], where the script `run` reads valgrind's counters.
 //!
-//! Without an argument, it lists the operations. Outside of `refs`, it uses only the API of release 0.1.4, so that it can
-//! measure old builds.
+//! Without an argument, it lists the operations. Outside of `refs` and `hosted`, it uses only the API of release 0.1.4, so
+//! that it can measure old builds.
 
 mod actors;
+mod hosted;
 mod jobs;
 mod keyed;
 mod local;
@@ -39,6 +40,7 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("remote_call", || Box::pin(remote::call(1))),
     ("remote_call_64", || Box::pin(remote::call(64))),
     ("remote_spawn", || Box::pin(remote::spawn())),
+    ("ractor_cast", || Box::pin(hosted::cast())),
     ("handshake", || Box::pin(remote::handshake())),
     ("job", || Box::pin(jobs::job())),
 ];

@@ -7,6 +7,7 @@ use starlings::prelude::*;
 use tokio::task::JoinSet;
 
 use crate::actors::{Counter, CounterMessage, CounterMethods as _};
+use crate::hosted::HostedSink;
 use crate::{Outcome, count, count_once};
 
 /// Long enough for the services of two nodes to exchange their state.
@@ -93,6 +94,7 @@ async fn listening_nodes() -> Outcome<[Node; 2]> {
             .listen("127.0.0.1:0")
             .cookie("counts")
             .spawnable::<Counter>()
+            .spawnable::<HostedSink>()
     };
     Ok([
         builder("client@localhost").start().await?,
