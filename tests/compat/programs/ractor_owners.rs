@@ -1,4 +1,4 @@
-//! ractor code stops and supervises hosted actors through `owning_ref` and `owning_ref_linked`, as in 0.1.7.
+//! ractor code stops and supervises hosted actors through `owning_ref` and `spawn_linked`, as in 0.1.7.
 
 use serde::{Deserialize, Serialize};
 use starlings::interop;
@@ -81,15 +81,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let (sender, mut heard) = mpsc::channel(1);
     let (boss, _task) = Actor::spawn(None, Boss(sender), ()).await?;
-    let pid = node.spawn::<HostedDesk>(()).await?;
-    let desk: ActorRef<DeskMsg> =
-        interop::owning_ref_linked(&node, None, &pid, boss.get_cell()).await?;
+    let (_pid, desk): (_, ActorRef<DeskMsg>) =
+        interop::spawn_linked(None, node.spawn::<HostedDesk>(()), boss.get_cell()).await?;
     cast!(desk, DeskMsg::Close("lunch".to_owned()))?;
     assert_eq!(heard.recv().await, Some(Some("lunch".to_owned())));
 
-    let pid = node.spawn::<HostedDesk>(()).await?;
+    let spawn = node.spawn::<HostedDesk>(());
+    let (pid, _desk) = interop::spawn_linked::<DeskMsg>(None, spawn, boss.get_cell()).await?;
     let down = node.monitor(&pid);
-    interop::owning_ref_linked::<DeskMsg>(&node, None, &pid, boss.get_cell()).await?;
     boss.stop(None);
     assert_eq!(down.await.reason, ExitReason::Killed);
 

@@ -10,6 +10,7 @@ use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SupervisionEvent};
 
 use super::directory::Directory;
+use super::flush::flush_relays_to;
 use super::keeper::{KILLED, SHUTDOWN};
 use super::outbox::Outbox;
 use super::relay::{Protocol, Relay};
@@ -24,6 +25,8 @@ use crate::pid::AnyPid;
 use crate::reason::{ExitClass, ExitReason};
 use crate::scheduling::first::first;
 
+const DRAIN: Signal = Signal::Drain { reason: FROM_OWNING_REF };
+
 pub(super) struct Inlet<M: Protocol> {
     pub(super) relay: Relay<M>,
     /// The actor that is stopped, drained and killed with this relay.
@@ -35,18 +38,28 @@ impl<M: Protocol> Inlet<M> {
         &self.relay.outbox
     }
 
-    /// Passes a holder's `stop` or `drain` on to the owned actor, and returns that actor's exit reason.
+    /// Passes a holder's `stop` on to the owned actor, and returns that actor's exit reason.
     async fn stop_owned(&self, myself: &ActorCell, pid: &AnyPid) -> ExitReason {
-        let Outbox { node, lifeline, .. } = &**self.outbox();
-        let drain = Signal::Drain { reason: FROM_OWNING_REF };
-        if was_stopped(myself) {
-            // The stop overrides the drain, which then only tells the host who is asking.
-            let stop = Signal::Stop { reason: ExitReason::Normal };
-            return signal_until_gone(node, pid, &[stop, drain]).await;
-        }
+        let node = &self.outbox().node;
+        // The stop overrides the drain, which then only tells the host who is asking.
+        let signals = [Signal::Stop { reason: ExitReason::Normal }, DRAIN];
+        let stopping = signal_until_gone(node, pid, &signals);
+        let Some(supervisor) = myself.try_get_supervisor() else { return stopping.await };
 
-        lifeline.until_sent().await;
-        signal_until_gone(node, pid, &[drain]).await
+        // An exiting supervisor does not kill a child that is in `post_stop`, as this relay is while its actor may be stuck.
+        let orphaned = async {
+            // Without a timeout, `wait` cannot fail.
+            let _ = supervisor.wait(None).await;
+            signal_until_gone(node, pid, &[Signal::Kill]).await
+        };
+        first(stopping, orphaned).await
+    }
+
+    /// Passes a holder's `drain` on to the owned actor, and returns that actor's exit reason.
+    async fn drain_owned(&self, pid: &AnyPid) -> ExitReason {
+        let node = &self.outbox().node;
+        flush_relays_to(node, pid).await;
+        signal_until_gone(node, pid, &[DRAIN]).await
     }
 
     /// Gives the relay's supervisor the exit reason of the hosted actor. Returns the result of `post_stop`.
@@ -110,6 +123,8 @@ fn was_stopped(myself: &ActorCell) -> bool {
 impl<M: Protocol> Drop for Inlet<M> {
     /// ractor runs no hook for a kill. An owner that has started and has no end was killed.
     fn drop(&mut self) {
+        self.outbox().lifeline.note_closed();
+
         let Some(pid) = self.owned.take() else { return };
         let Outbox { node, lifeline, .. } = &**self.outbox();
         if lifeline.work.actor().is_none() || lifeline.end().is_some() {
@@ -133,7 +148,7 @@ impl<M: Protocol> Actor for Inlet<M> {
     async fn pre_start(&self, myself: ActorRef<M>, (): ()) -> Result<(), ActorProcessingErr> {
         let Outbox { node, lifeline, listed, .. } = &**self.outbox();
         lifeline.work.set_actor(myself.get_cell());
-        listed.get_or_init(|| roster::add_relay(node, Arc::clone(lifeline)));
+        listed.get_or_init(|| roster::add_relay(node, Arc::<Outbox<_>>::downgrade(self.outbox())));
         Ok(())
     }
 
@@ -174,18 +189,29 @@ impl<M: Protocol> Actor for Inlet<M> {
 
     async fn post_stop(&self, myself: ActorRef<M>, (): &mut ()) -> Result<(), ActorProcessingErr> {
         let lifeline = &self.outbox().lifeline;
+        lifeline.note_closed();
         if let Some(reason) = lifeline.end() {
             return self.exit_with(&myself, reason);
         }
         let Some(pid) = &self.owned else { return Ok(()) };
 
-        let reason = first(self.stop_owned(&myself, pid), lifeline.until_ended()).await;
+        let is_stop = was_stopped(&myself);
+        let ending = async {
+            let reason = if is_stop {
+                self.stop_owned(&myself, pid).await
+            } else {
+                self.drain_owned(pid).await
+            };
+            // The actor had exited already, so only the relay's earlier monitor gets its reason.
+            if reason == ExitReason::NoProc { lifeline.until_ended().await } else { reason }
+        };
+        let reason = first(ending, lifeline.until_ended()).await;
         lifeline.end_with(reason.clone());
 
-        // Unless the actor has failed meanwhile, the supervisor hears the reason that the holder has given.
-        let has_stopped =
-            matches!(reason, ExitReason::Normal | ExitReason::Shutdown | ExitReason::NoProc)
-                || reason.class() == ExitClass::Stopped;
-        if has_stopped { Ok(()) } else { self.exit_with(&myself, &reason) }
+        // As in ractor, the actor's own stop overrides a drain, but not a holder's stop. A failure overrides both.
+        let is_own_stop = reason == ExitReason::Shutdown || reason.class() == ExitClass::Stopped;
+        let keeps_holders_text =
+            matches!(reason, ExitReason::Normal | ExitReason::NoProc) || (is_stop && is_own_stop);
+        if keeps_holders_text { Ok(()) } else { self.exit_with(&myself, &reason) }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
 
-use super::work::Work;
+use super::work::{Work, is_exiting, until_quiet};
 use crate::reason::ExitReason;
 
 #[derive(Default)]
@@ -14,6 +14,8 @@ pub(super) struct Lifeline {
     /// Why nothing more can be sent: the pid has exited, or one of the two nodes is gone.
     end: OnceLock<ExitReason>,
     has_backlog: AtomicBool,
+    /// Whether the relay has taken its last message.
+    is_closed: AtomicBool,
     changed: Notify,
 }
 
@@ -38,11 +40,30 @@ impl Lifeline {
         self.changed.notify_waiters();
     }
 
+    pub(super) fn note_closed(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.changed.notify_waiters();
+    }
+
+    /// Waits until the relay has taken the messages that were cast to it so far.
+    pub(super) async fn until_taken(&self) {
+        until_quiet(vec![Arc::clone(&self.work)]).await;
+
+        // A relay that is draining answers no probe, but still takes its messages.
+        if self.work.actor().is_some_and(is_exiting) {
+            self.until(|| self.is_closed.load(Ordering::Acquire)).await;
+        }
+    }
+
     /// Waits until the relay has no backlog.
     pub(super) async fn until_sent(&self) {
+        self.until(|| !self.has_backlog.load(Ordering::Acquire)).await;
+    }
+
+    async fn until(&self, condition: impl Fn() -> bool) {
         loop {
             let changed = self.changed.notified();
-            if !self.has_backlog.load(Ordering::Acquire) {
+            if condition() {
                 return;
             }
             changed.await;

@@ -12,19 +12,21 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::directory::Entry;
 use super::lifeline::Lifeline;
 use super::roster::Listed;
+use super::watch::Watch;
 use crate::actor::Actor;
 use crate::diagnostics::dead_letters::{DeadLetterReason, Recipient};
 use crate::diagnostics::problems::Problem;
 use crate::error::CastError;
-use crate::links::monitor::DownListener;
 use crate::node::Node;
 use crate::node::tasks::NODE_TASK;
 use crate::panics::catch_panic;
+use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::routing::reference::{Ref, Referable};
@@ -44,7 +46,20 @@ pub(super) struct Outbox<A: Referable> {
     pub(super) entry: OnceLock<Entry>,
     pub(super) listed: OnceLock<Listed>,
     /// Monitors the address if that is a pid.
-    pub(super) listener: OnceLock<DownListener>,
+    pub(super) watch: OnceLock<Watch<A>>,
+}
+
+/// An outbox without its message type.
+pub(super) trait AnyOutbox: Send + Sync {
+    fn lifeline(&self) -> &Arc<Lifeline>;
+
+    /// The address, if that is a pid.
+    fn pid(&self) -> Option<&AnyPid>;
+
+    fn backlog_length(&self) -> usize;
+
+    /// The result completes when the present backlog has been sent, whatever is added to it later.
+    fn mark_backlog(&self) -> BoxFuture<'static, ()>;
 }
 
 pub(super) enum Outgoing<A: Actor> {
@@ -62,7 +77,7 @@ impl<A: Referable> Outbox<A> {
             backlog: Mutex::new(None),
             entry: OnceLock::new(),
             listed: OnceLock::new(),
-            listener: OnceLock::new(),
+            watch: OnceLock::new(),
         })
     }
 
@@ -158,7 +173,7 @@ impl<A: Referable> Outbox<A> {
     }
 
     fn error_after(&self, end: &ExitReason) -> CastError {
-        match (end, self.to.target().fixed_pid::<A>()) {
+        match (end, self.pid()) {
             (ExitReason::NoConnection, Some(pid)) => CastError::NoConnection(pid.node().clone()),
             _ => CastError::NoProc,
         }
@@ -170,6 +185,29 @@ impl<A: Referable> Outbox<A> {
         self.node.report_problem(problem.described(
             "an `ActorRef` gets messages faster than its actor handles them: send less, or use `waiting()` on the `Ref`",
         ));
+    }
+}
+
+impl<A: Referable> AnyOutbox for Outbox<A> {
+    fn lifeline(&self) -> &Arc<Lifeline> {
+        &self.lifeline
+    }
+
+    fn pid(&self) -> Option<&AnyPid> {
+        self.to.target().fixed_pid::<A>()
+    }
+
+    fn backlog_length(&self) -> usize {
+        self.backlog.lock().as_ref().map_or(0, VecDeque::len)
+    }
+
+    fn mark_backlog(&self) -> BoxFuture<'static, ()> {
+        let (mark, dropped) = oneshot::channel::<()>();
+        if let Some(queue) = &mut *self.backlog.lock() {
+            // The mark waits like a call that sends nothing.
+            queue.push_back(Outgoing::Call(Box::pin(async move { drop(mark) })));
+        }
+        Box::pin(async move { drop(dropped.await) })
     }
 }
 

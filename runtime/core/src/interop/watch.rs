@@ -2,24 +2,63 @@
 
 use std::sync::{Arc, Weak};
 
+use tokio::sync::watch;
+
 use super::directory::Directory;
-use super::outbox::Outbox;
+use super::outbox::{AnyOutbox, Outbox};
 use super::relay::Protocol;
+use crate::error::SpawnError;
 use crate::links::monitor::DownListener;
 use crate::links::signal::Signal;
 use crate::node::Node;
-use crate::pid::AnyPid;
+use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
+use crate::routing::reference::Referable;
+use crate::spawn::Spawn;
+
+/// Receives the exit of a relay's pid, and keeps it until the relay has started.
+pub(super) struct Watch<A: Referable> {
+    listener: DownListener,
+    started: watch::Sender<Weak<Outbox<A>>>,
+}
+
+impl<A: Referable> Watch<A> {
+    fn new<M: Protocol<Host = A>>(node: &Node) -> Self {
+        let (started, unstarted) = watch::channel(Weak::new());
+        let own = node.clone();
+        let listener = DownListener::new(node, move |down| {
+            let mut outbox = unstarted.clone();
+            own.run(async move {
+                if outbox.changed().await.is_ok() {
+                    let outbox = Weak::clone(&outbox.borrow());
+                    on_down::<M>(outbox, down.reason).await;
+                }
+            });
+        });
+        Self { listener, started }
+    }
+}
+
+/// Spawns an actor that is watched from its start, so that no exit comes too early.
+pub(super) async fn spawn_watched<M: Protocol>(
+    mut spawn: Spawn<M::Host>,
+) -> Result<(Pid<M::Host>, Watch<M::Host>), SpawnError> {
+    let watch = Watch::new::<M>(&spawn.node);
+    spawn.options.link = false;
+    let (pid, _monitor) = spawn.child_of(watch.listener.pid()).monitored().await?;
+    Ok((pid, watch))
+}
 
 /// Ends the relay when its pid has exited, or that pid's node cannot be reached. Does nothing for other addresses.
 pub(super) fn end_with_pid<M: Protocol>(outbox: &Arc<Outbox<M::Host>>) {
-    let Some(pid) = outbox.to.target().fixed_pid::<M::Host>() else { return };
+    let Some(pid) = outbox.pid() else { return };
 
-    let (node, watcher) = (outbox.node.clone(), Arc::downgrade(outbox));
-    let listener = DownListener::new(&outbox.node, move |down| {
-        node.run(on_down::<M>(Weak::clone(&watcher), down.reason));
+    let watch = outbox.watch.get_or_init(|| {
+        let watch = Watch::new::<M>(&outbox.node);
+        watch.listener.monitor(pid);
+        watch
     });
-    outbox.listener.get_or_init(|| listener).monitor(pid);
+    watch.started.send_replace(Arc::downgrade(outbox));
 }
 
 /// Sends signals to an actor, and returns its exit reason. They are sent again after a reset, which may have lost them.
@@ -39,12 +78,12 @@ pub(super) async fn signal_until_gone(node: &Node, pid: &AnyPid, signals: &[Sign
 
 async fn on_down<M: Protocol>(outbox: Weak<Outbox<M::Host>>, reason: ExitReason) {
     let Some(outbox) = outbox.upgrade() else { return };
-    let Outbox { node, to, lifeline, listener, .. } = &*outbox;
+    let Outbox { node, to, lifeline, watch, .. } = &*outbox;
 
-    if let (Some(pid), Some(listener)) = (to.target().fixed_pid::<M::Host>(), listener.get())
+    if let (Some(pid), Some(watch)) = (outbox.pid(), watch.get())
         && was_reset(node, pid, &reason).await
     {
-        return listener.monitor(pid);
+        return watch.listener.monitor(pid);
     }
 
     if reason != ExitReason::NoConnection {

@@ -76,6 +76,12 @@ impl DownListener {
         Self { node: node.clone(), cell, lane: LaneKey::of_sender() }
     }
 
+    /// The pid that a monitored spawn needs as its parent, so that this listener gets the `Down`.
+    #[cfg(feature = "ractor")]
+    pub(crate) fn pid(&self) -> &AnyPid {
+        self.cell.core().pid()
+    }
+
     /// Monitors one more actor, for which exactly one [`Down`] will arrive.
     pub(crate) fn monitor(&self, pid: &AnyPid) {
         self.cell.core().monitor(&self.node, self.lane, &self.node.bind(pid));

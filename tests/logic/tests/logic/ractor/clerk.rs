@@ -22,6 +22,7 @@ pub(super) struct Record {
 
 thread_local! {
     pub(super) static RECORD: RefCell<Record> = RefCell::default();
+    pub(super) static DEPUTY: RefCell<Option<ActorCell>> = RefCell::default();
     pub(super) static CLERKS: RefCell<Vec<ActorCell>> = RefCell::default();
 }
 
@@ -45,13 +46,15 @@ pub(super) fn running_clerks() -> usize {
 /// The braces are deliberate: `#[hosted]` must accept them.
 pub(super) struct Clerk {}
 
-/// What `post_stop` does after a second.
+/// What `post_stop` does after a second, or how the clerk ends in `post_start`.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Farewell {
     Returns,
     Fails,
     Panics,
     Hangs,
+    QuitsAtOnce,
+    FailsAtOnce,
 }
 
 /// The name is deliberate: `#[hosted]` must not take it for a port.
@@ -69,8 +72,15 @@ pub(super) enum ClerkMsg {
     Loop,
     /// Keeps the port until it closes.
     Hold(RpcReplyPort<()>),
-    /// Casts a number to this actor in `post_stop`.
+    /// Takes no time, but lets other tasks run often.
+    Dawdle,
+    Hang,
+    /// Casts `Dawdle` and a number to this actor in `post_stop`.
     Bequeath(ActorRef<Self>),
+    /// Casts this many `File`s to this actor.
+    Delegate(u32, ActorRef<Self>),
+    /// Drains the clerk in [`DEPUTY`], and waits for it.
+    DrainDeputy,
     Quit(Option<String>),
     KillSelf,
     Fail,
@@ -93,6 +103,15 @@ impl Actor for Clerk {
         Ok(Desk { farewell, heir: None })
     }
 
+    async fn post_start(&self, myself: ActorRef<ClerkMsg>, desk: &mut Desk) -> Done {
+        match desk.farewell {
+            Farewell::QuitsAtOnce => myself.stop(Some("done".to_owned())),
+            Farewell::FailsAtOnce => return Err("no desk".into()),
+            Farewell::Returns | Farewell::Fails | Farewell::Panics | Farewell::Hangs => {}
+        }
+        Ok(())
+    }
+
     async fn handle(&self, myself: ActorRef<ClerkMsg>, message: ClerkMsg, desk: &mut Desk) -> Done {
         match message {
             ClerkMsg::File(number) => {
@@ -110,7 +129,22 @@ impl Actor for Clerk {
                 drop(myself.cast(ClerkMsg::Loop));
             }
             ClerkMsg::Hold(port) => drop(tokio::spawn(hold(port))),
+            ClerkMsg::Dawdle => {
+                for _ in 0..100 {
+                    tokio::task::yield_now().await;
+                }
+            }
+            ClerkMsg::Hang => std::future::pending().await,
             ClerkMsg::Bequeath(heir) => desk.heir = Some(heir),
+            ClerkMsg::Delegate(count, other) => {
+                for number in 1..=count {
+                    other.cast(ClerkMsg::File(number))?;
+                }
+            }
+            ClerkMsg::DrainDeputy => {
+                DEPUTY.take().unwrap().drain_and_wait(None).await?;
+                note("drained");
+            }
             ClerkMsg::Quit(why) => myself.stop(why),
             ClerkMsg::KillSelf => myself.kill(),
             ClerkMsg::Fail => return Err("jammed".into()),
@@ -130,15 +164,20 @@ impl Actor for Clerk {
     }
 
     async fn post_stop(&self, _: ActorRef<ClerkMsg>, desk: &mut Desk) -> Done {
+        if matches!(desk.farewell, Farewell::QuitsAtOnce) {
+            return Ok(());
+        }
+
         sleep(SECOND).await;
         match desk.farewell {
-            Farewell::Returns => note("post_stop"),
+            Farewell::Returns | Farewell::QuitsAtOnce | Farewell::FailsAtOnce => note("post_stop"),
             Farewell::Fails => return Err("no farewell".into()),
             Farewell::Panics => jam(),
             Farewell::Hangs => std::future::pending().await,
         }
 
         if let Some(heir) = &desk.heir {
+            heir.cast(ClerkMsg::Dawdle)?;
             heir.cast(ClerkMsg::Hear(Reply(7)))?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use starlings::interop::ractor::concurrency::oneshot;
 use starlings::interop::ractor::{Actor, ActorRef, call, cast};
-use starlings::interop::{actor_ref, owning_ref, owning_ref_linked};
+use starlings::interop::{actor_ref, owning_ref, spawn_linked};
 use starlings::prelude::*;
 use starlings::until;
 use tokio::time::{sleep, timeout};
@@ -18,8 +18,8 @@ struct Owned {
 /// Spawns a clerk on `place`, under a new supervisor on `node`.
 async fn own(node: &Node, place: &Node, farewell: Farewell) -> Outcome<Owned> {
     let (boss, _) = Actor::spawn(None, Boss, ()).await?;
-    let pid = node.on(place.name()).spawn::<HostedClerk>(farewell).await?;
-    let clerk = owning_ref_linked(node, None, &pid, boss.get_cell()).await?;
+    let spawn = node.on(place.name()).spawn::<HostedClerk>(farewell);
+    let (pid, clerk) = spawn_linked(None, spawn, boss.get_cell()).await?;
     sleep(SECOND).await;
     assert_eq!(RECORD.take().heard, ["started"]);
     Ok(Owned { pid, clerk })
@@ -135,12 +135,109 @@ fn only_an_owner_that_has_started_affects_the_actor() {
         assert_ne!(shared, owner);
         shared.kill_and_wait(None).await?;
         assert_eq!(call!(owner, ClerkMsg::Book, 1)?, 1);
+        Ok(owner.kill_and_wait(None).await?)
+    });
+}
 
+#[test]
+fn a_spawn_that_loses_its_name_or_its_supervisor_leaves_no_actor() {
+    on_two_nodes(async |world, a, b| {
         let (boss, _) = Actor::spawn(None, Boss, ()).await?;
+        let hire = || {
+            let name = Some(format!("contested clerk of seed {}", world.seed()));
+            let spawn = a.on(b.name()).spawn::<HostedClerk>(Farewell::Returns);
+            spawn_linked::<ClerkMsg>(name, spawn, boss.get_cell())
+        };
+        let (one, other) = tokio::join!(hire(), hire());
+        assert!(matches!(one.and(other), Err(SpawnError::NameTaken(_))));
+        sleep(SECOND).await;
+        assert_eq!(running_clerks(), 1);
+
         boss.stop_and_wait(None, None).await?;
-        let orphan = owning_ref_linked::<ClerkMsg>(&a, None, &pid, boss.get_cell()).await;
-        assert!(matches!(orphan, Err(SpawnError::InitFailed(_))));
-        Ok(owner.wait(Some(MINUTE)).await?)
+        sleep(SECOND).await;
+        assert!(matches!(hire().await, Err(SpawnError::InitFailed(_))));
+        sleep(SECOND).await;
+        assert_eq!(running_clerks(), 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_supervisor_hears_the_error_of_post_start() {
+    on_two_nodes(async |_, a, b| {
+        for place in [&a, &b] {
+            let (boss, _) = Actor::spawn(None, Boss, ()).await?;
+            let spawn = a.on(place.name()).spawn::<HostedClerk>(Farewell::FailsAtOnce);
+            spawn_linked::<ClerkMsg>(None, spawn, boss.get_cell()).await?;
+            sleep(SECOND).await;
+            assert_eq!(RECORD.take().heard, ["started", "failed: no desk"]);
+        }
+        Ok(())
+    });
+}
+
+/// How many `File`s were handled since the last call.
+fn take_filed() -> usize {
+    RECORD.take().done.iter().filter(|what| what.starts_with("filed")).count()
+}
+
+#[test]
+fn a_drain_follows_the_casts_to_the_other_refs_of_its_node() {
+    on_two_nodes(async |_, a, b| {
+        for place in [&a, &b] {
+            for is_other_draining in [false, true] {
+                let Owned { pid, clerk } = own(&a, place, Farewell::Returns).await?;
+                let shared: ActorRef<ClerkMsg> = actor_ref(&a, None, Ref::to(&pid)).await?;
+                for number in 1..=500 {
+                    cast!(shared, ClerkMsg::File(number))?;
+                }
+                if is_other_draining {
+                    shared.drain()?;
+                }
+
+                clerk.drain_and_wait(None).await?;
+                sleep(SECOND).await;
+                assert_eq!(take_filed(), 500);
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_drain_ends_when_the_actors_casts_have_reached_another_node() {
+    on_two_nodes(async |_, a, b| {
+        let producer = own(&a, &b, Farewell::Returns).await?.clerk;
+        let consumer = own(&a, &a, Farewell::Returns).await?.clerk;
+        cast!(producer, ClerkMsg::Bequeath(consumer.clone()))?;
+        // The first burst pauses the producer's node, so the second stays in a backlog there.
+        cast!(producer, ClerkMsg::Delegate(10, consumer.clone()))?;
+        cast!(producer, ClerkMsg::File(0))?;
+        cast!(producer, ClerkMsg::Delegate(10, consumer.clone()))?;
+
+        producer.drain_and_wait(None).await?;
+        consumer.drain_and_wait(None).await?;
+        assert!(done().contains(&"heard 7".to_owned()));
+        assert_eq!(take_filed(), 21);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_actor_can_drain_one_that_has_filled_its_mailbox() {
+    on_two_nodes(async |_, a, _| {
+        let deputy = own(&a, &a, Farewell::Returns).await?.clerk;
+        let chief = own(&a, &a, Farewell::Returns).await?.clerk;
+        DEPUTY.set(Some(deputy.get_cell()));
+        cast!(deputy, ClerkMsg::File(0))?;
+        cast!(deputy, ClerkMsg::Delegate(20, chief.clone()))?;
+        cast!(chief, ClerkMsg::DrainDeputy)?;
+
+        deputy.wait(Some(MINUTE)).await?;
+        chief.drain_and_wait(None).await?;
+        assert_eq!(done()[..3], ["filed 0", "post_stop", "drained"]);
+        assert_eq!(take_filed(), 21);
+        Ok(())
     });
 }
 
@@ -199,14 +296,23 @@ fn a_message_whose_answer_nobody_wants_goes_to_the_next_instance() {
 
 #[test]
 fn the_casts_of_post_stop_reach_an_earlier_sibling() {
-    on_two_nodes(async |_, a, _| {
-        let child = |id| spec::<HostedClerk>(Farewell::Returns).id(id).name(id);
-        Supervisor::one_for_one().child(child("heir")).child(child("testator")).start(&a).await?;
-        let find = |name| a.named::<HostedClerk>(name).unwrap();
-        find("testator").bequeath(Ref::to(find("heir")))?;
+    for is_drained in [true, false] {
+        on_two_nodes(async |_, a, _| {
+            let child = |id| spec::<HostedClerk>(Farewell::Returns).id(id).name(id);
+            let children = Supervisor::one_for_one().child(child("heir")).child(child("testator"));
+            let supervisor = children.start(&a).await?;
+            let find = |name| a.named::<HostedClerk>(name).unwrap();
+            find("testator").bequeath(Ref::to(find("heir")))?;
+            sleep(SECOND).await;
 
-        timeout(MINUTE, a.shutdown()).await?;
-        assert_eq!(done(), ["post_stop", "heard 7", "post_stop"]);
-        Ok(until(MINUTE, async || running_clerks() == 0).await?)
-    });
+            if is_drained {
+                timeout(MINUTE, a.shutdown()).await?;
+            } else {
+                a.stop(&supervisor, ExitReason::Shutdown);
+            }
+            until(MINUTE, async || running_clerks() == 0).await?;
+            assert_eq!(done(), ["post_stop", "heard 7", "post_stop"]);
+            Ok(())
+        });
+    }
 }

@@ -1,8 +1,8 @@
 //! Each case runs on plain ractor, hosted on the same node, and hosted on another, and all three must observe the same.
 
-use starlings::interop::owning_ref_linked;
 use starlings::interop::ractor::concurrency::oneshot;
 use starlings::interop::ractor::{Actor, ActorRef, call, call_t, cast};
+use starlings::interop::spawn_linked;
 use starlings::prelude::*;
 use tokio::time::sleep;
 
@@ -36,8 +36,7 @@ impl Office {
             Way::SameNode => self.a.name(),
             Way::OtherNode => self.b.name(),
         };
-        let pid = self.a.on(place).spawn::<HostedClerk>(farewell).await?;
-        Ok(owning_ref_linked(&self.a, name, &pid, boss).await?)
+        Ok(spawn_linked(name, self.a.on(place).spawn::<HostedClerk>(farewell), boss).await?.1)
     }
 
     /// Hires a clerk, and returns while it files the first of `count` numbers.
@@ -114,6 +113,30 @@ fn a_drain_answers_the_queued_calls() {
 }
 
 #[test]
+fn a_pipeline_is_drained_stage_by_stage() {
+    let filed: Vec<String> = (1..=100).map(|number| format!("filed {number}")).collect();
+    let done: Vec<&str> = filed.iter().map(String::as_str).collect();
+    agree(&done, &["stopped: Drained"; 2], async |office| {
+        let (producer, consumer) = (office.hire().await?, office.hire().await?);
+        cast!(producer, ClerkMsg::Delegate(100, consumer.clone()))?;
+        producer.drain_and_wait(None).await?;
+        consumer.drain_and_wait(None).await?;
+
+        RECORD.with_borrow_mut(|record| record.done.retain(|what| what != "post_stop"));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_actors_own_stop_overrides_a_drain() {
+    agree(&["filed 1", "post_stop"], &["stopped: disk full"], async |office| {
+        let clerk = office.hire_busy(1).await?;
+        cast!(clerk, ClerkMsg::Quit(Some("disk full".to_owned())))?;
+        Ok(clerk.drain_and_wait(None).await?)
+    });
+}
+
+#[test]
 fn a_kill_interrupts_a_handler() {
     agree(&[], &["stopped: killed"], async |office| {
         Ok(office.hire_busy(3).await?.kill_and_wait(None).await?)
@@ -175,6 +198,24 @@ fn the_exit_of_a_supervisor_kills_its_children() {
 }
 
 #[test]
+fn the_exit_of_a_supervisor_kills_a_child_that_does_not_stop() {
+    agree(&[], &[], async |office| {
+        let clerk = office.hire().await?;
+        cast!(clerk, ClerkMsg::Hang)?;
+        sleep(SECOND).await;
+        assert!(clerk.stop_and_wait(None, Some(SECOND)).await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_supervisor_hears_the_reason_of_a_child_that_stops_at_once() {
+    agree(&[], &["stopped: done"], async |office| {
+        Ok(office.hire_as(None, Farewell::QuitsAtOnce).await?.wait(None).await?)
+    });
+}
+
+#[test]
 fn a_supervisor_hears_the_actors_own_reason() {
     let heard = [
         "stopped",
@@ -226,6 +267,16 @@ fn a_name_is_free_after_a_stop() {
 
         clerk.stop_and_wait(None, None).await?;
         office.hire_as(Some(&name), Farewell::Returns).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_name_that_is_taken_starts_no_actor() {
+    agree(&[], &[], async |office| {
+        let name = format!("only clerk of {:?}", std::thread::current().id());
+        office.hire_as(Some(&name), Farewell::Returns).await?;
+        assert!(office.hire_as(Some(&name), Farewell::Returns).await.is_err());
         Ok(())
     });
 }
