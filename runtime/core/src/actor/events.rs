@@ -101,7 +101,7 @@ pub(crate) enum Concern {
     Failure,
     /// The actor has scheduled the event for itself.
     Timer,
-    /// The event comes from a watch, a monitor or a subscription.
+    /// The event comes from a watch, a subscription, or a monitor of nodes or of a group.
     Watch,
     /// All items of a stream have one type, so one warning covers them.
     #[cfg_attr(not(feature = "streams"), expect(dead_code, reason = "only streams have items"))]
@@ -215,7 +215,7 @@ impl Info {
     pub(crate) fn concern(&self) -> Option<Concern> {
         let is_bad = |reason| !matches!(reason, &ExitReason::Normal | &ExitReason::Shutdown);
         if let Content::Down(down) = &self.0.content {
-            return Some(if is_bad(&down.reason) { Concern::Failure } else { Concern::Watch });
+            return is_bad(&down.reason).then_some(Concern::Failure);
         }
         if self.get::<Exit>().is_some_and(|exit| is_bad(&exit.reason)) {
             return Some(Concern::Failure);

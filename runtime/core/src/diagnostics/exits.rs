@@ -8,7 +8,6 @@ use crate::diagnostics::activity::Activity;
 use crate::diagnostics::journal::{Details, Topic, format_truncated};
 use crate::diagnostics::log_limit::LogRate;
 use crate::escaped::Escaped;
-use crate::hosting::handoff::passivated;
 use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::reason::{ExitClass, ExitReason};
@@ -69,12 +68,11 @@ impl Node {
 fn failure_kind(actor: &Core, reason: &ExitReason) -> Option<&'static str> {
     match reason.class() {
         // In the last two cases, a newer actor has taken this one's place, as the program intends.
-        ExitClass::Normal | ExitClass::Shutdown | ExitClass::NewerClaim | ExitClass::Replaced => {
-            None
-        }
-        ExitClass::Idle if actor.is_passivated(reason) || follows_passivation(actor, reason) => {
-            None
-        }
+        ExitClass::Normal
+        | ExitClass::Shutdown
+        | ExitClass::Passivation
+        | ExitClass::NewerClaim
+        | ExitClass::Replaced => None,
         ExitClass::Stopped if actor.is_stopped_by_ractor(reason) => None,
         ExitClass::Killed => Some("Killed"),
         ExitClass::NoProc => Some("NoProc"),
@@ -84,13 +82,7 @@ fn failure_kind(actor: &Core, reason: &ExitReason) -> Option<&'static str> {
         ExitClass::NameConflict
         | ExitClass::NoStore
         | ExitClass::NoResident
-        | ExitClass::Idle
         | ExitClass::Stopped
         | ExitClass::Other => Some("Custom"),
     }
-}
-
-/// Whether a child exits with its passivated parent. The parent may run on another node, which sends only the reason.
-fn follows_passivation(actor: &Core, reason: &ExitReason) -> bool {
-    actor.parent().is_some() && actor.handoff().is_none() && *reason == passivated()
 }

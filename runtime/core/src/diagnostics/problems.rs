@@ -64,7 +64,7 @@ pub struct ProblemSummary {
     pub topic: Topic,
     /// The kind, from a small fixed set.
     pub kind: &'static str,
-    /// What the kind means, in words.
+    /// What the latest occurrence means, in words.
     pub description: &'static str,
     /// The subject, such as an actor type, a method or a file.
     pub about: String,
@@ -219,6 +219,7 @@ impl Problems {
         let Subject { summary, lasting, last_event } = subject_of(subjects, problem, now)?;
         summary.count += problem.count;
         summary.last_at = now;
+        summary.description = problem.description;
         summary.serial = problem.actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
         summary.why = format_truncated(std::mem::take(&mut summary.why), problem.why);
         lasting.clone_from(&problem.lasting);

@@ -38,8 +38,12 @@ fn report(node: &Node, pid: &AnyPid, info: &Info, concern: Concern) {
     let event = info.type_name();
     let what = description(concern);
 
-    let problem = Problem::loss("UnhandledEvent", kind, &event).of(pid).described(what);
-    node.report_problem(problem.internal_if(actor.activity().is_some_and(Activity::is_built_in)));
+    // Nothing is lost at the end of a stream.
+    if concern != Concern::EndOfStream {
+        let problem = Problem::loss("UnhandledEvent", kind, &event).of(pid).described(what);
+        let is_built_in = actor.activity().is_some_and(Activity::is_built_in);
+        node.report_problem(problem.internal_if(is_built_in));
+    }
 
     let is_failure = concern == Concern::Failure;
     // Each failure has its own cause, while one line says all about a missing handler.

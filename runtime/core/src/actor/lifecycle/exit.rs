@@ -20,7 +20,7 @@
 //! TornDown
 //! ```
 
-use super::{Core, ExitWaiter, NotifyAt, Stage};
+use super::{Core, ExitWaiter, Milestone, NotifyAt, Stage};
 use crate::proto::links::{Children, ExitNotifications};
 use crate::reason::ExitReason;
 
@@ -142,6 +142,11 @@ impl Core {
     /// The exit reason of an actor that is only waiting for its children.
     pub(crate) fn lingering_reason(&self) -> Option<ExitReason> {
         self.lifecycle.lock().exit_state.reason_if_in(Stage::Lingering).cloned()
+    }
+
+    /// Records that the shutdown or loss of a node is about to kill the actor through a link. Returns `false` on any later call.
+    pub(crate) fn note_linked_to_departure(&self) -> bool {
+        !self.milestones.record(Milestone::LinkedToDeparture).has(Milestone::LinkedToDeparture)
     }
 
     pub(crate) fn has_exited(&self) -> bool {

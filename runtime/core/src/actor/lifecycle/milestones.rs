@@ -19,6 +19,8 @@ pub(crate) enum Milestone {
     /// An `interop::owning_ref` has asked the actor to stop or to drain.
     #[cfg(feature = "ractor")]
     StoppedByOwningRef = 1 << 6,
+    /// A link is about to kill the actor, because a node shuts down or was lost.
+    LinkedToDeparture = 1 << 7,
 }
 
 #[derive(Default)]

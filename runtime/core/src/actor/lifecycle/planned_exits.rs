@@ -15,7 +15,7 @@ impl Core {
 
     /// Whether the actor exits with `reason` because it was passivated. A kill or a crash may have come first.
     pub(crate) fn is_passivated(&self, reason: &ExitReason) -> bool {
-        self.milestones.has(Milestone::Passivated) && reason.class() == ExitClass::Idle
+        self.milestones.has(Milestone::Passivated) && reason.class() == ExitClass::Passivation
     }
 
     /// Whether the actor exits with `reason` because the ractor actor that it hosts has stopped with a text.

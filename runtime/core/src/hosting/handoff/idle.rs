@@ -106,7 +106,7 @@ impl Handoff {
     #[must_use]
     pub fn was_passivated(&self, reason: &ExitReason) -> bool {
         // Most exits need not take the lock.
-        if reason.class() != ExitClass::Idle {
+        if reason.class() != ExitClass::Passivation {
             return false;
         }
 
@@ -143,8 +143,5 @@ impl State {
 
 /// The exit reason of a keyed actor that is passivated.
 pub(crate) fn passivated() -> ExitReason {
-    ExitReason::custom(
-        ExitReason::IDLE,
-        "the actor was passivated, and the next message will start it again",
-    )
+    ExitReason::custom(ExitReason::IDLE, ExitReason::PASSIVATED)
 }

@@ -3,7 +3,7 @@
 use starlings::prelude::*;
 use starlings_fixtures::alone;
 
-use super::links::{CustomerMethods as _, customer, host_customers};
+use super::links::{Customer, CustomerMethods as _, customer, host_customers, link};
 use crate::diagnosed::{row_where, rows, text};
 
 async fn failures(node: &Node) -> Vec<String> {
@@ -29,13 +29,21 @@ async fn a_programs_own_idle_or_stopped_is_a_failure_and_no_passivation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_passivated_actor_and_its_linked_helper_have_not_failed() {
+async fn a_passivated_actor_and_the_actors_linked_to_it_have_not_failed() {
     let node = alone().await;
     host_customers(&node).await;
     let actor = customer(&node, "acme").await;
     let helper_exit = node.monitor(&actor.spawn_helper().await.unwrap());
+    let mut exits = vec![helper_exit];
+    for other in [customer(&node, "other").await, node.spawn::<Customer>(()).await.unwrap()] {
+        link(&other, &actor).await;
+        exits.push(node.monitor(&other));
+    }
+
     actor.rest().unwrap();
-    assert_eq!(helper_exit.await.reason.kind(), "Idle");
+    for exit in exits {
+        assert_eq!(exit.await.reason.kind(), "Idle");
+    }
 
     row_where(&node, "keyed", |row| row["passivations"] == 1_u64.into()).await;
     assert_eq!(failures(&node).await, [""; 0]);

@@ -87,15 +87,41 @@ async fn each_kind_of_watch_without_a_handler_is_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_normal_exit_of_a_monitored_actor_needs_a_handler_too() {
+async fn only_the_failure_of_a_monitored_actor_needs_a_handler() {
     let warnings = Warnings::listen();
     let node = Node::local().await.unwrap();
-    let other = node.spawn::<Tracker>(|_| ()).name("other").await.unwrap();
-    spawn(&node, |cx| _ = cx.monitor(&cx.node().whereis("other").unwrap())).await;
-    node.stop(&other, ExitReason::Normal);
+    for reason in [ExitReason::Normal, ExitReason::Shutdown, ExitReason::Killed] {
+        let other = node.spawn::<Tracker>(|_| ()).name("other").await.unwrap();
+        spawn(&node, |cx| _ = cx.monitor(&cx.node().whereis("other").unwrap())).await;
+        node.stop(&other, reason);
+        sleep(SECOND).await;
+    }
 
     problem(&node, "UnhandledEvent", 1).await;
-    assert!(warnings.only("no handler for the event of a watch").contains("Down"));
+    assert!(warnings.only("no handler").contains("Killed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_stream_is_no_loss() {
+    let warnings = Warnings::listen();
+    let node = Node::local().await.unwrap();
+    spawn(&node, |cx| _ = cx.stream(futures_util::stream::empty::<u32>())).await;
+    sleep(SECOND).await;
+
+    warnings.only("a stream has ended");
+    assert_eq!(own_problems(&node).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_problem_has_the_description_of_its_latest_cause() {
+    let [node, _peer] = paused::pair().await;
+    spawn(&node, |cx| cx.continue_with(Poll)).await;
+    problem(&node, "UnhandledEvent", 1).await;
+    spawn(&node, Cx::monitor_nodes).await;
+
+    let problem = problem(&node, "UnhandledEvent", 2).await;
+    assert!(text(&problem, "why").ends_with("NodeEvent"), "{problem:?}");
+    assert!(text(&problem, "description").contains("a watch"), "{problem:?}");
 }
 
 #[tokio::test(start_paused = true)]
