@@ -31,6 +31,13 @@ impl Cluster {
     pub fn command(&self) -> Command {
         let log = File::options().create(true).append(true).open(self.folder.path().join("log"));
         let mut command = Command::new(env!("CARGO_BIN_EXE_lobby"));
+        // A node would warn that the tests' own variables are not settings.
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("STARLINGS_") {
+                command.env_remove(name);
+            }
+        }
+
         command.current_dir(&self.folder).env("STARLINGS_OBSERVER_TOKEN", TOKEN);
         command.stdout(Stdio::null()).stderr(log.unwrap());
         command
