@@ -46,6 +46,20 @@ fn one_completed_message_ends_the_backoff() {
 }
 
 #[test]
+fn a_resident_that_fails_with_its_own_reason_backs_off() {
+    seeds(1).run(async |world| {
+        let (_a, score) = one_resident(&world).await?;
+        for _ in 0..5 {
+            score.give_up()?;
+        }
+
+        wait(10).await;
+        assert!(score.read().await.unwrap_err().to_string().contains("waits for its restart"));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_resident_that_is_killed_after_each_message_does_not_back_off() {
     seeds(1).run(async |world| {
         let (a, score) = one_resident(&world).await?;
