@@ -106,7 +106,6 @@ pub(crate) enum Concern {
     /// All items of a stream have one type, so one warning covers them.
     #[cfg_attr(not(feature = "streams"), expect(dead_code, reason = "only streams have items"))]
     FirstItem,
-    #[cfg_attr(not(feature = "streams"), expect(dead_code, reason = "only streams have an end"))]
     EndOfStream,
 }
 
