@@ -32,10 +32,8 @@ impl Cluster {
         let log = File::options().create(true).append(true).open(self.folder.path().join("log"));
         let mut command = Command::new(env!("CARGO_BIN_EXE_lobby"));
         // A node would warn that the tests' own variables are not settings.
-        for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("STARLINGS_") {
-                command.env_remove(name);
-            }
+        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("STARLINGS_")) {
+            command.env_remove(name);
         }
 
         command.current_dir(&self.folder).env("STARLINGS_OBSERVER_TOKEN", TOKEN);
