@@ -16,6 +16,7 @@ pub(crate) enum SinkMsg {
     Total(RpcReplyPort<u64>),
 }
 
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
 impl Actor for Sink {
     type Msg = SinkMsg;
     type State = u64;
