@@ -1,7 +1,7 @@
 //! Eviction: dropping entries on this node only, because of the size limit or the idle limit.
 //!
-//! An entry is evicted once the other replicas have it, and is then recorded as missing. A lost replica is waited for only
-//! if it has no limit itself.
+//! An entry is evicted once the other replicas have it, and is then recorded as missing. `peers/evicting.rs` decides which
+//! lost replicas are waited for.
 
 use std::sync::Arc;
 use std::time::Duration;

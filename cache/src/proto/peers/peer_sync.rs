@@ -14,9 +14,9 @@ use crate::proto::seen::Vector;
 use crate::proto::store::Store;
 use crate::proto::wire::{Met, MoreHave};
 
-/// How long to wait for a peer that was lost before all its data had arrived. 10 s is enough, since a broken session is
-/// re-established within a few seconds.
-const MISSED_MAX: Duration = Duration::from_secs(10);
+/// How long to wait for a lost peer that may never return: for its data, and with eviction. 10 s is enough, since a broken
+/// session is re-established within a few seconds.
+pub(super) const MISSED_MAX: Duration = Duration::from_secs(10);
 
 /// The progress of synchronization with one peer since the two replicas met.
 #[derive(Debug, Default)]
