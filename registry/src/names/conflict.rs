@@ -97,9 +97,12 @@ impl Loss {
             node.journal().note((Topic::Names, "Conflict"), name, Some(&loser), &why);
         }
 
-        let cause = if is_by_newer { ExitReason::NEWER_CLAIM } else { "" };
-        let message = format!("{cause}{name} belongs to {winner}");
-        let reason = ExitReason::custom(ExitReason::NAME_CONFLICT, message);
+        let why = format!("{name} belongs to {winner}");
+        let reason = if is_by_newer {
+            ExitReason::after_newer_claim(&loser, why)
+        } else {
+            ExitReason::custom(ExitReason::NAME_CONFLICT, why)
+        };
         match policy {
             Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),

@@ -26,7 +26,8 @@ use wake_batch::DeferredWakes;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use waits::{SWEEP, Waits};
+pub(crate) use waits::SWEEP;
+use waits::Waits;
 use wheel::{Wheel, WheelKey};
 
 use crate::actor::cell::AnyCell;

@@ -38,7 +38,7 @@ impl Supervisor {
         let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
         let child = key.and_then(|key| self.id_of(key));
         let state = key.and_then(|key| self.driver.state.children().get(key));
-        let is_replaced = state.is_some_and(|state| state.is_replaced_by(reason));
+        let is_replaced = state.is_some_and(|state| state.is_replaced_by(pid, reason));
         if has_moved || is_replaced || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
             let reason = if has_moved { const { &ExitReason::Shutdown } } else { reason };
             tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");

@@ -11,7 +11,7 @@ use super::tracks::{ChildSelector, Operation, Purpose, Queued, Request, TrackKey
 use super::{Answer, Outbox, Output, State};
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
-use crate::reason::ExitReason;
+use crate::reason::{ExitClass, ExitReason};
 
 impl State {
     pub(super) fn on_init(
@@ -82,10 +82,16 @@ impl State {
         true
     }
 
-    /// Records that a child which had to stop is not running.
+    /// Records that a child which had to stop is not running. One that was replaced meanwhile finishes instead of restarting.
     fn end_stop(&mut self, track: TrackKey, key: ChildKey, outbox: &mut Outbox) {
+        let is_for_restart =
+            self.tracks.operation(track).is_some_and(|operation| operation.restarts(key));
+        if is_for_restart && self.is_replaced(key) {
+            return self.finish_child(key, outbox);
+        }
+
         self.mark_stopped(key, outbox);
-        if self.tracks.operation(track).is_some_and(|operation| operation.restarts(key)) {
+        if is_for_restart {
             self.children.set_status(key, ChildStatus::StoppedForRestart);
         }
     }
@@ -181,7 +187,8 @@ impl State {
 
         // A child that is replaced during `init` is killed if `init` takes too long.
         if let (Purpose::Restart, SpawnError::InitFailed(reason)) = (operation.purpose, &error)
-            && child.is_replaced_by(reason)
+            && child.can_be_replaced()
+            && reason.class() == ExitClass::NewerClaim
         {
             child.is_replaced = true;
             self.finish_child(key, outbox);
@@ -238,27 +245,6 @@ impl State {
                 }
             }
         }
-        self.advance(now, track, outbox);
-    }
-
-    /// Completes a stop. If the stop was for a restart, but the child had been replaced, its exit counts as its own.
-    pub(super) fn on_exited_while_stopping(
-        &mut self,
-        now: Duration,
-        key: ChildKey,
-        pid: AnyPid,
-        reason: ExitReason,
-        outbox: &mut Outbox,
-    ) {
-        let track = self.track_of(key);
-        let is_for_restart =
-            self.tracks.operation(track).is_some_and(|operation| operation.restarts(key));
-        if !is_for_restart || !self.is_replaced(key) {
-            return self.on_stopped(now, key, &pid, outbox);
-        }
-
-        self.children.set_status(key, ChildStatus::Exited { pid: pid.clone(), reason, since: now });
-        self.submit(now, Work::Exited(key, pid), outbox);
         self.advance(now, track, outbox);
     }
 
