@@ -49,9 +49,13 @@ impl Host {
         key: &Arc<str>,
         cx: &Cx<Self>,
     ) {
+        if self.residents.is_none() {
+            return;
+        }
+
         let on = self.pid.instance().clone();
         let remote = self.table.life(shard, key).and_then(Life::remote);
-        if self.residents.is_some() && remote.is_some_and(|remote| remote.on == on) {
+        if remote.is_some_and(|remote| remote.on == on) {
             self.report(shard, key, Event::Noted { on, until: None, settling: None }, cx);
         }
     }
