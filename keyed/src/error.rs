@@ -34,7 +34,8 @@ pub enum KeyedError {
     )]
     Full(NodeId),
     /// The actor failed to start. Messages to its key fail with this error for 1 s, and the next message after that
-    /// tries to start it again. It is also the error of a message to a resident that [does not exist](Self::is_no_resident), or that backs off.
+    /// tries to start it again. It is also the error of a message to a resident that [does not exist](Self::is_no_resident), or that backs off,
+    /// and of a [`start`](crate::Kind::start) that would reuse an id after most hosts were lost.
     #[error("the keyed actor did not start: {0}")]
     Start(SpawnError),
     /// `keep`, `release`, `start` or `stop` took effect on the node that hosts the key, but no other node confirmed the change in time.

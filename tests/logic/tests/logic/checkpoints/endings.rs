@@ -95,14 +95,16 @@ fn a_finish_on_the_smaller_side_does_not_count() {
 }
 
 #[test]
-fn an_id_that_has_finished_on_the_smaller_side_is_in_use_until_it_is_stopped() {
+fn an_id_that_has_finished_on_the_smaller_side_is_refused_until_it_is_stopped() {
     seeds(1).run(async |world| {
         let [a, b, c] = cluster(&world, Plan::Quiet).await?;
         Absence::Partition.begin(&world, &[&a, &b], &[&c]).await;
         finish_all(&c).await?;
         wait(1).await;
         for id in ids() {
-            assert_eq!(scores(&c).start(&id, Plan::Quiet).await, Err(KeyedError::InUse(id)));
+            let error = scores(&c).start(&id, Plan::Quiet).await.unwrap_err();
+            assert!(matches!(error, KeyedError::Start(_)), "{error}");
+            assert!(error.to_string().contains("has lost most of the other hosts"), "{error}");
         }
         scores(&c).stop("s0").await?;
         scores(&c).start("s0", Plan::Quiet).await?;
