@@ -79,3 +79,63 @@ fn hosts_that_were_added_during_a_pause_win_against_the_paused_one() {
         Ok(())
     });
 }
+
+/// Kills the third host, and starts it again behind a cut link to the first. Returns when it has declared the kind.
+async fn restart_behind_cut_link(world: &World, [a, _, c]: &[Node; 3]) -> Fallible<Node> {
+    world.partition(&[a], &[c]);
+    kill(world, c).await;
+    wait(5).await;
+    world.restart(c).await
+}
+
+/// Changes scores all the time, and checks that each continues from the last confirmed one.
+async fn keep_adding(node: &Node, ids: &[String], from: u32, rounds: u32) -> Fallible {
+    for expected in from + 1..=from + rounds {
+        for id in ids {
+            assert_eq!(scores(node).get(id).add(1).await??, expected);
+        }
+    }
+    Ok(())
+}
+
+/// Sequence: the new host sees no claim to the shards of the first, but gets its checkpoints through the second.
+#[test]
+fn a_host_that_starts_behind_a_cut_link_leaves_the_shards_of_a_live_host_alone() {
+    seeds(2).run(async |world| {
+        let hosts = cluster(&world, Plan::Quiet).await?;
+        let [a, b, _] = &hosts;
+        let c = restart_behind_cut_link(&world, &hosts).await?;
+        let (on_a, before) = (ids_on(a).await?, starts());
+        keep_adding(b, &on_a, 5, 20).await?;
+        wait(10).await;
+        assert_eq!((ids_on(a).await?, starts()), (on_a.clone(), before));
+
+        // The new host takes its share once the first is really lost.
+        kill(&world, a).await;
+        keep_adding(&c, &on_a, 25, 1).await?;
+        assert!(ids_on(&c).await?.iter().any(|id| on_a.contains(id)));
+        Ok(())
+    });
+}
+
+/// Sequence: the new host finds no checkpoints, and starts second instances. These give way to the first checkpoints, and
+/// their states wait on the new host until the first is lost.
+#[test]
+fn instances_behind_a_cut_link_give_way_to_the_first_checkpoints_of_a_live_host() {
+    seeds(2).run(async |world| {
+        let hosts = cluster_of(&world, with_checkpoints()).await?;
+        let [a, b, _] = &hosts;
+        start_all(a, Plan::HandsOnAtExit).await?;
+        let c = restart_behind_cut_link(&world, &hosts).await?;
+        starlings::until(secs(10), async || !ids_on(&c).await.unwrap().is_empty()).await?;
+
+        let on_a = ids_on(a).await?;
+        keep_adding(b, &on_a, 0, 20).await?;
+        wait(10).await;
+        assert_eq!(ids_on(a).await?, on_a);
+
+        keep_adding(b, &on_a, 20, 1).await?;
+        kill(&world, a).await;
+        keep_adding(&c, &on_a, 21, 1).await
+    });
+}
