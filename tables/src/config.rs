@@ -71,8 +71,8 @@ impl TablesConfig {
     /// Persists all tables in this file, which is created if it does not exist. A write is acknowledged once a majority of
     /// the voters has saved it. Needs the feature `durable`.
     ///
-    /// The file can be more than twice as large as its rows (60 MB of rows took 130 MiB in one test), and has two
-    /// write-ahead logs of 2 MiB each. It is compacted once more than two thirds of it are free, and writes may wait for
+    /// The file can be more than twice as large as its rows, and has two write-ahead logs of 2 MiB each.
+    /// It is compacted once more than two thirds of it are free, and writes may wait for
     /// that. With more than 8 MiB of rows, this happens only at the first write after a start, and never while cleared rows
     /// are still being deleted. A failed compaction is logged, and loses no data. The file is not encrypted, and removed
     /// values can remain in its free pages.
