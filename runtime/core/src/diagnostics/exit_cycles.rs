@@ -1,9 +1,8 @@
 //! Tells an actor that waits for another's exit when that exit waits for it in turn, so that it can give up its own wait.
 //!
-//! Only calls and links on this node are followed, so a cycle through another node or a channel is not found.
+//! Only children and calls on this node are followed, so a cycle through another node or a channel is not found.
 
 use std::future::pending;
-use std::iter::successors;
 
 use crate::diagnostics::deadlocks::local_callee;
 use crate::node::Node;
@@ -13,37 +12,43 @@ use crate::pid::AnyPid;
 use crate::scheduling::running::current_actor;
 
 impl Node {
-    /// Completes once an exiting local actor depends on the actor that awaits this: it is that actor or an ancestor of it,
-    /// or awaits a call that leads to it. Outside of an actor, this never completes.
+    /// Completes once the exit of a local actor depends on the actor that awaits this: that is the exiting actor or one of
+    /// its descendants, or one of those awaits a call that leads to it. Outside of an actor, this never completes.
     #[doc(hidden)]
     pub async fn until_exit_needs_caller(&self, exiting: &AnyPid) {
         let Some(caller) = current_actor() else { return pending().await };
-        if self.is_same_or_ancestor(exiting, caller) {
-            return;
-        }
 
-        // Each sweep adds the calls that have begun since the last one to the records of their actors.
-        while !self.awaits_transitively(exiting.serial(), caller) {
+        loop {
+            let family = reachable(OrdSet::from([exiting.serial()]), |it| self.children_of(it));
+            if reachable(family, |it| self.callees_of(it)).contains(&caller) {
+                return;
+            }
+            // Each sweep adds the calls that have begun since the last one to the records of their actors.
             tokio::time::sleep(SWEEP).await;
         }
     }
 
-    fn is_same_or_ancestor(&self, ancestor: &AnyPid, actor: u64) -> bool {
-        let mut line = successors(self.cell(actor), |cell| self.cell_of(cell.core().parent()?));
-        line.any(|cell| cell.core().pid() == ancestor)
+    fn children_of(&self, actor: u64) -> Option<Vec<u64>> {
+        let cell = self.cell(actor)?;
+        let links: Vec<_> = cell.core().read_bonds(|bonds| bonds.links().cloned().collect())?;
+
+        let linked = links.iter().filter_map(|pid| self.cell_of(pid));
+        let children = linked.filter(|it| it.core().parent() == Some(cell.core().pid()));
+        Some(children.map(|child| child.core().pid().serial()).collect())
     }
 
-    fn awaits_transitively(&self, waiter: u64, awaited: u64) -> bool {
-        let mut reached = OrdSet::from([waiter]);
-        let mut unvisited = vec![waiter];
-        while let Some(serial) = unvisited.pop() {
-            let Some(cell) = self.cell(serial) else { continue };
-            let Some(activity) = cell.activity() else { continue };
-
-            let waits = activity.waits(usize::MAX);
-            let callees = waits.iter().filter_map(|wait| local_callee(self, wait));
-            unvisited.extend(callees.filter(|callee| reached.insert(*callee)));
-        }
-        reached.contains(&awaited)
+    fn callees_of(&self, actor: u64) -> Option<Vec<u64>> {
+        let waits = self.cell(actor)?.activity()?.waits(usize::MAX);
+        Some(waits.iter().filter_map(|wait| local_callee(self, wait)).collect())
     }
+}
+
+/// Returns the serials of the `first` actors, and of all those to which `next` leads from them.
+fn reachable(first: OrdSet<u64>, next: impl Fn(u64) -> Option<Vec<u64>>) -> OrdSet<u64> {
+    let mut unvisited: Vec<_> = first.iter().copied().collect();
+    let mut reached = first;
+    while let Some(actor) = unvisited.pop() {
+        unvisited.extend(next(actor).into_iter().flatten().filter(|it| reached.insert(*it)));
+    }
+    reached
 }
