@@ -99,8 +99,6 @@ pub struct TimingSummary {
     pub type_name: Option<&'static str>,
     /// The method, for handlers and calls.
     pub method: Option<&'static str>,
-    /// Whether the method handles events.
-    pub is_for_events: bool,
     /// Whether the actor type is one of the library's own.
     pub is_built_in: bool,
     /// The number of operations in each bucket of [`BUCKET_BOUNDS`], and then the number of longer ones.
@@ -109,6 +107,16 @@ pub struct TimingSummary {
     pub sum: Duration,
     /// The number of operations that have failed.
     pub failures: u64,
+}
+
+/// A [`TimingSummary`], with what else the report of timings says about it.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TimingRow {
+    /// The figures.
+    pub summary: TimingSummary,
+    /// Whether the method handles events.
+    pub is_for_events: bool,
 }
 
 /// The timings of one method of an actor type.
@@ -230,19 +238,21 @@ impl Timing {
         self.failures.fetch_add(1, Relaxed);
     }
 
-    fn read(&self, operation: &'static str, of: Option<&MethodTimings>) -> TimingSummary {
+    fn read(&self, operation: &'static str, of: Option<&MethodTimings>) -> TimingRow {
         self.threshold.store(0, Relaxed);
         self.samples.store(0, Relaxed);
-        TimingSummary {
+
+        let summary = TimingSummary {
             operation,
             type_name: of.map(|method| method.type_name),
             method: of.map(|method| method.name),
-            is_for_events: of.is_some_and(|method| method.handles != Handles::Messages),
             is_built_in: of.is_some_and(|method| method.is_built_in),
             buckets: self.histogram.buckets.each_ref().map(|count| count.load(Relaxed)),
             sum: Duration::from_micros(self.histogram.sum_micros.load(Relaxed)),
             failures: self.failures.load(Relaxed),
-        }
+        };
+        let is_for_events = of.is_some_and(|method| method.handles != Handles::Messages);
+        TimingRow { summary, is_for_events }
     }
 }
 
@@ -351,6 +361,13 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn read_timings(&self) -> Vec<TimingSummary> {
+        self.read_timing_rows().into_iter().map(|row| row.summary).collect()
+    }
+
+    /// Like [`Node::read_timings`], but also says which methods handle events.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_timing_rows(&self) -> Vec<TimingRow> {
         let Timings { types, by_name, .. } = &self.0.timings;
         let mut all: Vec<_> = by_name.lock().iter().map(|(name, it)| it.read(name, None)).collect();
         for method in types.lock().iter().flat_map(|it| it.methods.iter()) {
