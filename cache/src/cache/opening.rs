@@ -27,9 +27,11 @@ impl CacheOpening {
     /// Eviction is local: the entries stay on other nodes, and are not treated as removed.
     ///
     /// Entries are chosen by S3-FIFO, not LRU. To avoid losing a write, the node delays evicting it until the other
-    /// replicas have received it, within a separate memory limit. A lost replica that has a limit itself is waited for
-    /// only for 10 s, so it may miss entries that it had room for. On this node, `update`, `put_if_absent` and `get_or_load`
-    /// treat an evicted key as absent, and their write replaces the value on all nodes.
+    /// replicas have received it, within a separate memory limit. If a lost replica has a limit itself, the node waits only
+    /// 10 s for it, so that replica may miss entries for which it had room.
+    ///
+    /// On this node, `update`, `put_if_absent` and `get_or_load` treat an evicted key as absent, and their write replaces
+    /// the value on all nodes.
     pub const fn max_entries(mut self, entries: u64) -> Self {
         self.options.limit = Some(Limit::Entries(entries));
         self
