@@ -12,8 +12,10 @@ use crate::pid::AnyPid;
 use crate::scheduling::running::current_actor;
 
 impl Node {
-    /// Completes once the exit of a local actor depends on the actor that awaits this: that is the exiting actor or one of
-    /// its descendants, or one of those awaits a call that leads to it. Outside of an actor, this never completes.
+    /// Completes once the exit of a local actor depends on the calling actor. Outside of an actor, this never completes.
+    ///
+    /// An exit depends on the exiting actor itself, on its descendants, and on every actor whose answer one of them awaits,
+    /// directly or through other actors.
     #[doc(hidden)]
     pub async fn until_exit_needs_caller(&self, exiting: &AnyPid) {
         let Some(caller) = current_actor() else { return pending().await };

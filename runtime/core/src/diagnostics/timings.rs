@@ -109,7 +109,7 @@ pub struct TimingSummary {
     pub failures: u64,
 }
 
-/// A [`TimingSummary`], with what else the report of timings says about it.
+/// One row of the report of timings. It is separate because a new field in [`TimingSummary`] would break released programs.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct TimingRow {
