@@ -95,7 +95,7 @@ impl<M: Machine> Story<M> {
             self.connected.retain(|life| life.node != peer.node || self.lives == Lives::Each);
             self.connected.insert(peer);
         }
-        self.handle(Input::Up { home, version: RELAY_REQUESTS_SINCE - 1 });
+        self.handle(Input::Up { home, version: RELAY_REQUESTS_SINCE });
     }
 
     fn disconnect(&mut self, peer: &NodeInstance) {

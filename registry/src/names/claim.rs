@@ -73,9 +73,6 @@ impl Claim {
     /// Against a claim without this option, the usual rules apply: the claim fails with `Taken` if that owner is known, unless you
     /// add [`take_over`](Self::take_over), and the older claim wins a conflict. Avoid mixing the two kinds for one name: if an
     /// ordinary claim is in conflict with an older and a newer one of this kind, all three actors may lose.
-    ///
-    /// # Errors
-    /// The claim fails with `Call` if the actor's node runs release 0.1.5. Any other node may run that release.
     #[doc(alias("last writer wins", "latest wins", "single session", "login"))]
     pub const fn newest_wins(mut self) -> Self {
         self.terms.newest_wins = true;

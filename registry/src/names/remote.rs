@@ -24,7 +24,7 @@ pub(super) enum Question {
     Unregister { name: Key },
     /// Replace the metadata of a name whose owner runs on the receiving node.
     SetMetadata { name: Key, metadata: Metadata },
-    /// Like `Register`, for a claim which says that the newest wins. Release 0.1.5 refuses it.
+    /// Like `Register`, for a claim which says that the newest wins.
     RegisterNewest(Registration),
 }
 

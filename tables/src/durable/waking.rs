@@ -156,7 +156,6 @@ impl Tables {
         let (node, to, began) = (self.node(), &wake_up.to, Instant::now());
         let (channels, position) = (wake_up.channels.clone(), self.replica_position());
         let request = if wake_up.cause == Cause::Repaired {
-            // Release 0.1.5 refuses this request, and finds the messages in its next sweep.
             Request::ReadRepaired { channels, position }
         } else {
             Request::Read { channels, position }

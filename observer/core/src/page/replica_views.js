@@ -36,7 +36,7 @@ function membersCard(report, place) {
   const { node: viewer, total = 0 } = report.heads.filter(head => head.isKnown).sort(descending('total'))[0] ?? {};
   const rows = report.rows.filter(row => row.from === viewer), skip = skipOf(place), end = skip + rows.length;
   const page = (skip, text) => link({ ...place, skip }, text);
-  const empty = !viewer ? 'No node lists the members. Nodes before release 0.1.6 cannot.' : total ? 'No members are left on this page.' : 'The group has no members.';
+  const empty = !viewer ? 'No node lists the members.' : total ? 'No members are left on this page.' : 'The group has no members.';
   return [el('div', { class: 'chips' }, link({ view: 'groups', node: place.node }, 'all groups'),
     skip > 0 && [page(0, 'First page'), page(Math.max(0, skip - MEMBERS_PAGE), 'Previous page')], end < total && page(end, 'Next page')),
   card('group', place.group, rows.length > 0 && `members ${count(skip + 1)} to ${count(end)} of ${count(total)}, as ${viewer} sees them`,

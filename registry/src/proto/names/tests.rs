@@ -497,9 +497,9 @@ fn between_a_login_and_an_ordinary_claim_the_older_wins() {
     }
 }
 
-/// Goal: two logins whose nodes are connected only through a node of an earlier release are still ordered by their stamps.
+/// Goal: a stamp needs no field that the released encoding of a claim lacks.
 #[test]
-fn a_stamp_outlasts_the_relay_of_an_earlier_build() {
+fn a_stamp_is_relayed_in_the_frozen_fields_of_its_claim() {
     let mut names = scope("a");
     log_in(&mut names, &pid("a", 1), 7).unwrap();
     let claim = names.whereis(&key("n")).unwrap().claim.clone();

@@ -98,10 +98,6 @@ impl Node {
         for child in children.iter().filter(|cell| cell.core().has_joined_group()) {
             registry.on_parent_leaving(self, child.core().pid());
         }
-        // An earlier release does not announce when it is about to refuse calls.
-        if !peer.runs_0_1_6_or_later() {
-            self.withdraw_from_groups(&children);
-        }
     }
 
     /// Called when a peer has reached [`ABOUT_TO_REFUSE`].
@@ -122,8 +118,6 @@ impl Node {
 impl Peer {
     /// Tells the peer that this node's children there must leave their groups.
     pub(crate) fn announce_refusal(self: &Arc<Self>) {
-        if self.runs_0_1_6_or_later() {
-            self.send_notice(LaneKey::RETURNS, &Header::Checkpoint { number: ABOUT_TO_REFUSE });
-        }
+        self.send_notice(LaneKey::RETURNS, &Header::Checkpoint { number: ABOUT_TO_REFUSE });
     }
 }

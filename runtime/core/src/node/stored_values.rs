@@ -32,7 +32,6 @@ use crate::node::Node;
 use crate::ordered::OrdSet;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{Source, decode_from, decode_value};
-use crate::remote::reserved_refs::Detector;
 
 const LOG_TARGET: &str = "starlings_runtime::stored";
 
@@ -154,16 +153,7 @@ impl Node {
             encode_named: &|| named::encode(value),
             encode_positional: &|| form::encode(value),
         };
-        let refs = Detector::begin();
-        let encoded = if self.has_named_values() {
-            writer.prefer_named()
-        } else {
-            writer.prefer_positional()
-        };
-
-        // Any peer may read the value.
-        refs.check_all_peers(self).map_err(|error| StoreError::BadValue(error.to_string()))?;
-        encoded
+        if self.has_named_values() { writer.prefer_named() } else { writer.prefer_positional() }
     }
 
     /// Like [`decode_kept`], but binds the pids in the value to this node.

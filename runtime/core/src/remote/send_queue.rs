@@ -96,8 +96,6 @@ pub(super) struct Entry {
     pub(super) options: SendOptions,
     pub(super) envelope: Bytes,
     pub(super) since: Instant,
-    /// See [`reserved_refs`](super::reserved_refs).
-    pub(super) has_reserved_ref: bool,
 }
 
 /// What one sender has in the queue.

@@ -4,7 +4,6 @@ use serde_json::json;
 use starlings::commands::Commands;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings_replication::{Driver, Effects};
 
 use super::*;
 use crate::types::Counter;
@@ -181,28 +180,6 @@ async fn an_entry_is_read_from_any_replica_without_counting_as_a_hit() {
 
     tokio::time::advance(Duration::from_secs(61)).await;
     assert_eq!(lobby.value("cache get sessions ann lobby@b").await, Value::Null);
-}
-
-/// The server of a cache in release 0.1.5, which answers no question.
-#[derive(Debug)]
-struct EarlierCache;
-
-impl Effects<()> for EarlierCache {
-    fn on_event(&self, _: &Node, (): &mut (), (): ()) {}
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_node_of_an_earlier_release_is_named_as_the_cause() {
-    let mut lobby = Lobby::start().await;
-    let driver = |node: &Node| Driver::new(node, "starlings.cache/old".into(), 1, (), EarlierCache);
-    starlings_replication::start(&lobby.a, Driver::child("old", driver)).await.unwrap();
-
-    for line in ["cache keys old", "cache get old ann"] {
-        let refusal = lobby.refusal(line).await;
-        assert!(refusal.starts_with("NotUpgraded: lobby@a runs a release before"), "{refusal}");
-    }
-    let lacking = ReportError::NoReport { known: vec!["groups".to_owned()] };
-    assert_eq!(explain_for_group(lacking, lobby.a.name()).kind, "NotUpgraded");
 }
 
 #[tokio::test(start_paused = true)]

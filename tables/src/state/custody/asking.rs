@@ -59,11 +59,6 @@ impl Effects<()> for Answering {
         question: &[u8],
         reply: Reply<Bytes>,
     ) {
-        // A node of 0.1.5 asks this to learn whether its peers know the rows of durable actors.
-        if question.is_empty() {
-            return reply.send(Bytes::from_static(&[1]));
-        }
-
         let Some(Question { about, asker }) = decode(question) else {
             return reply.send(Bytes::new());
         };

@@ -17,13 +17,12 @@ struct Cluster {
     now: Duration,
     nodes: [State; 4],
     links: Vec<[usize; 2]>,
-    version: u32,
 }
 
 impl Cluster {
-    fn in_conflict(version: u32) -> Self {
+    fn in_conflict() -> Self {
         let nodes = ["a", "b", "c", "d"].map(scope);
-        let mut cluster = Self { now: Duration::ZERO, nodes, links: Vec::new(), version };
+        let mut cluster = Self { now: Duration::ZERO, nodes, links: Vec::new() };
         register(&mut cluster.nodes[A], cluster.now, "n", &pid("a", 1)).unwrap();
         register(&mut cluster.nodes[B], cluster.now, "n", &pid("b", 1)).unwrap();
         for link in [[A, C], [B, C], [A, D], [B, D], [C, D]] {
@@ -34,7 +33,7 @@ impl Cluster {
 
     fn connect(&mut self, [one, other]: [usize; 2]) {
         for [me, peer] in [[one, other], [other, one]] {
-            let up = Input::Up { home: home(&self.nodes[peer]), version: self.version };
+            let up = Input::Up { home: home(&self.nodes[peer]), version: RELAY_REQUESTS_SINCE };
             self.nodes[me].handle(self.now, up, &mut Vec::new());
         }
         self.links.push([one, other]);
@@ -80,7 +79,7 @@ impl Cluster {
 
 #[test]
 fn a_relay_lasts_while_the_loser_misses_the_winner_and_outlasts_its_first_node() {
-    let mut cluster = Cluster::in_conflict(RELAY_REQUESTS_SINCE);
+    let mut cluster = Cluster::in_conflict();
     cluster.run(20);
     assert_eq!(cluster.owner_at(A), Some(pid("b", 1)));
 
@@ -95,20 +94,11 @@ fn a_relay_lasts_while_the_loser_misses_the_winner_and_outlasts_its_first_node()
 
 #[test]
 fn a_relay_ends_once_all_nodes_are_connected() {
-    let mut cluster = Cluster::in_conflict(RELAY_REQUESTS_SINCE);
+    let mut cluster = Cluster::in_conflict();
     cluster.run(10);
     assert!(!cluster.is_quiet());
     cluster.connect([A, B]);
     cluster.run(10);
     assert!(cluster.is_quiet());
     assert_eq!(cluster.owner_at(A), Some(pid("b", 1)));
-}
-
-#[test]
-fn a_relay_needs_no_request_while_an_earlier_release_is_connected() {
-    let mut cluster = Cluster::in_conflict(RELAY_REQUESTS_SINCE - 1);
-    cluster.run(10);
-    cluster.connect([A, B]);
-    cluster.run(10);
-    assert!(!cluster.is_quiet());
 }

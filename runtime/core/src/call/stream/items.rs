@@ -30,7 +30,6 @@ use crate::escaped::Escaped;
 use crate::hosting::gate::Gate;
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
-use crate::remote::reserved_refs::Detector;
 use crate::scheduling::task_or_thread::is_thread_killed;
 
 /// How many items may wait for a reader on the same node. Their size is unknown, so they are few.
@@ -219,9 +218,7 @@ impl<T> Items<T> {
         scratch: &Mutex<Envelope>,
     ) -> Result<(), SendItemError> {
         let scratch = &mut *scratch.lock();
-        let refs = Detector::begin();
-        let encoded = codec::encoded(|| encode(item, scratch))
-            .and_then(|()| refs.check(&source.peer).map_err(|refused| scratch.refuse(refused)));
+        let encoded = codec::encoded(|| encode(item, scratch));
         let sent = encoded.map(|()| source.push(scratch)).map_err(|error| {
             let why = scratch.take_refusal(&error);
             self.ending.end(Err(CallError::BadMessage(why.clone()).into()));

@@ -6,12 +6,7 @@ const LANE: u8 = 1;
 
 fn request(sender: u64, call: u64, bytes: usize) -> Entry {
     let options = SendOptions::request(LaneKey(sender), CallRef(call), Timeout { millis: 4000 });
-    Entry {
-        options,
-        envelope: vec![0; bytes].into(),
-        since: Instant::now(),
-        has_reserved_ref: false,
-    }
+    Entry { options, envelope: vec![0; bytes].into(), since: Instant::now() }
 }
 
 fn push_waiting(queue: &mut SendQueue, entry: Entry) {

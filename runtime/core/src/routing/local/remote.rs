@@ -23,8 +23,6 @@ use crate::message::erased::ActorType;
 use crate::node::Node;
 use crate::node::names::{NAME_BYTES_MAX, RegisterError};
 use crate::ordered::OrdMap;
-use crate::remote::carrier::LaneKey;
-use crate::remote::lookup::whereis;
 use crate::remote::name_lookups::LocatedExits;
 use crate::remote::on::On;
 use crate::remote::questions::STALL_TIMEOUT;
@@ -57,8 +55,6 @@ impl On {
     ///
     /// It follows restarts of the actor and of its node, and connects to the node when it is used. While the name has no actor
     /// or the node cannot be reached, calls wait until their timeout and then fail with `Unavailable`, and casts are queued.
-    ///
-    /// A node of release 0.1.5 does not say that a name's actor has exited or lost the name, nor that it supervises a name.
     #[must_use]
     pub fn get<A: ?Sized + Referent<Actor: Addressable>>(&self, name: &str) -> Ref<A> {
         let key = NodeAddress { node: self.place.as_str(), child: None, name }.to_string();
@@ -142,18 +138,10 @@ impl RemoteLocator {
         // The version is read first, because the host may free the name while its answer is on the way.
         let peer = self.node.reach(&host).await.map_err(|_| Prospect::Unknown)?;
         let mut version = peer.names_version();
-        let pid = if peer.runs_0_1_6_or_later() {
-            let question = |call| Header::Locate { call, address: key.to_owned() };
-            match peer.ask_for(&self.node, &question).await.ok_or(Prospect::Unknown)? {
-                Whereabouts::Running(pid) => pid,
-                Whereabouts::Vacant(prospect) => return Err(prospect),
-            }
-        } else if address.child.is_none() {
-            let found = whereis(&self.node, &host, address.name, LaneKey::of_service(key)).await;
-            found.ok().flatten().ok_or(Prospect::Unknown)?
-        } else {
-            // The child's node has been rolled back to release 0.1.5.
-            return Err(Prospect::Removed);
+        let question = |call| Header::Locate { call, address: key.to_owned() };
+        let pid = match peer.ask_for(&self.node, &question).await.ok_or(Prospect::Unknown)? {
+            Whereabouts::Running(pid) => pid,
+            Whereabouts::Vacant(prospect) => return Err(prospect),
         };
 
         // A child may run on another node than its supervisor.
