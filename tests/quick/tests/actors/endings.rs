@@ -116,7 +116,7 @@ async fn a_stop_takes_effect_after_the_message_at_hand_and_runs_terminate() {
     );
 }
 
-// promise: end.stop
+// promise: end.kill
 #[tokio::test(start_paused = true)]
 async fn a_kill_takes_effect_at_the_await_point_and_runs_nothing() {
     let (node, log, gate) = (node("a@h"), Log::default(), Arc::new(Notify::new()));

@@ -70,6 +70,7 @@ mod stored_refs;
 mod streams;
 mod supervision;
 mod tasks;
+mod then;
 mod thread_turns;
 mod timers;
 mod traces;

@@ -194,7 +194,7 @@ async fn report() -> (Node, Pid<Report>, Log) {
     (node, report, log)
 }
 
-// promise: message.order
+// promise: then.order
 #[test]
 fn a_closure_sees_the_casts_that_were_sent_before_its_reply() {
     simulate_races(async |world| {

@@ -187,6 +187,7 @@ fn the_instances_of_the_larger_side_keep_running_although_the_smaller_side_has_f
 }
 
 // promise: residents.checkpoint
+// promise: residents.discarded
 #[test]
 fn the_checkpoints_of_the_larger_side_survive_a_partition_and_then_a_kill() {
     seeds(1).run(async |world| {

@@ -103,6 +103,7 @@ fn a_lock_outlasts_a_leader_that_falls_silent() {
 /// Sequence: a holder sends a write while it has the lock, and the write arrives after another node has acquired the
 /// lock.
 // promise: lock.fence
+// promise: lock.holds
 #[test]
 fn a_write_that_outlasts_its_lock_is_not_applied() {
     simulate(async |world| {
@@ -121,7 +122,7 @@ fn a_write_that_outlasts_its_lock_is_not_applied() {
     });
 }
 
-// promise: lock.fence
+// promise: lock.holds
 #[test]
 fn a_lease_runs_out_unless_it_is_extended() {
     simulate(async |world| {
