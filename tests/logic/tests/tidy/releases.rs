@@ -31,11 +31,13 @@ fn release_in(line: &str) -> Option<&str> {
     numbers.find(|number| number.starts_with("0.") && number.split('.').count() == 3)
 }
 
-/// The README and the manual without the pages for contributors, by path.
+/// The README and the manual without the pages for contributors and those about releases, by path.
 fn user_pages() -> BTreeMap<String, String> {
     let mut pages = sources(&["."]);
     pages.retain(|path, _| {
-        let is_guide = path.starts_with("docs/") && !path.starts_with("docs/contributing/");
+        let is_exempt =
+            path.starts_with("docs/contributing/") || path.starts_with("docs/releases/");
+        let is_guide = path.starts_with("docs/") && !is_exempt;
         is_guide || path == "README.md"
     });
     pages
