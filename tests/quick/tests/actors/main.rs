@@ -39,6 +39,7 @@ mod logging;
 mod logs;
 mod lost_casts;
 mod macro_warnings;
+mod many_senders;
 mod messages;
 mod method_indices;
 mod monitor_races;
