@@ -1,4 +1,4 @@
-//! The same node as `.ci/upgrade` builds it against the previous release, which has no checkpoints and no versioned writes.
+//! The same node as `.ci/upgrade` builds it against release 0.1.6, which has no checkpoints and no versioned writes.
 
 mod commands;
 mod notebooks;

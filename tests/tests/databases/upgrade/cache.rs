@@ -1,5 +1,5 @@
-//! A cluster of the previous release with a cache is upgraded under load, and rolled back. The upgraded nodes also make
-//! versioned writes.
+//! A cluster of the previous release with a cache is upgraded under load, and rolled back. All nodes but those of
+//! 0.1.6 also make versioned writes.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
 //! A cluster of the previous release with running residents is upgraded under load to a build whose kind declares
-//! checkpoints, rolled back, and upgraded again.
+//! checkpoints, rolled back, and upgraded again. Only the nodes of 0.1.6 lack checkpoints.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A cluster with files is upgraded node by node under load, and then its stored type gains a field.
+//! A cluster with files is upgraded node by node under load, rolled back and upgraded again. Then its stored type gains a field.
 //!
 //! `.ci/upgrade` builds the node of the previous release, and names it in `STARLINGS_PREVIOUS_NODE`. Without that
 //! variable the cluster starts on the current build, so only the change of the stored type is tested.
@@ -23,6 +23,8 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
 
     if let Some(previous) = &previous {
         upgrade(&run, previous, &current).await;
+        roll_out(&run, previous).await;
+        roll_out(&run, &current).await;
     }
     let before = census(&run).await;
     assert_eq!(before.rows_without_names, before.rows, "the encoding changed without the setting");
