@@ -13,6 +13,7 @@ mod processes;
 mod repeating;
 mod scale;
 mod schemas;
+mod schemas_checkpoints;
 mod schemas_file;
 mod schemas_jobs;
 mod schemas_messages;

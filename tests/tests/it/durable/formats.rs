@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use starlings::caches::Cache;
+use starlings::CacheError;
+use starlings::caches::{Cache, PutError};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::memory::start;
@@ -90,6 +91,38 @@ async fn is_read(bytes: &[u8]) {
         cache.increment("visits", 5).unwrap();
         assert_eq!(cache.get("visits"), Ok(Some(17_i64)));
         cache.increment("visits", -5).unwrap();
+        node.shutdown().await;
+    }
+}
+
+/// The file of node `a`, as release 0.1.7 wrote it. Node `b` wrote the version 9 of `bob` after `a` had written 3.
+const VERSIONED: &[u8] = include_bytes!("format-2-versioned.redb");
+
+/// Goal: stored versions still rank below plain writes, and above lower versions.
+// promise: cache.durable
+#[tokio::test(flavor = "multi_thread")]
+async fn versioned_writes_are_read_with_their_versions() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c.redb");
+    for node in ["a", "z"] {
+        std::fs::write(&file, VERSIONED).unwrap();
+        let node = start(&MemoryNetwork::default(), node).await;
+        let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+        assert_eq!(cache.keys(), ["ada", "bob", "highest", "plain", "years"]);
+
+        for (key, version, value) in
+            [("ada", 8, "harbour"), ("bob", 9, "inn"), ("years", 2, "kept")]
+        {
+            assert_eq!(cache.put_versioned(key, version - 1, "earlier"), Ok(false), "{key}");
+            assert_eq!(cache.get(key), Ok(Some(value.to_owned())));
+            assert_eq!(cache.put_versioned(key, version + 1, "later"), Ok(true), "{key}");
+            assert_eq!(cache.get(key), Ok(Some("later".to_owned())));
+        }
+
+        assert_eq!(cache.put_versioned("highest", (1 << 56) - 2, "earlier"), Ok(false));
+        let refused = Err(CacheError::Refused(PutError::Unversioned));
+        assert_eq!(cache.put_versioned("plain", 100, "versioned"), refused);
+        assert_eq!(cache.put_versioned("removed", 1, "again"), Ok(true));
         node.shutdown().await;
     }
 }

@@ -1,0 +1,57 @@
+//! A lock file with checkpoints, as release 0.1.7 wrote it. A new format must change neither the file nor these tests.
+
+use serde::{Deserialize, Serialize};
+use starlings::prelude::*;
+use starlings_testing::{Schemas, Verdict};
+
+use crate::schemas::builder;
+
+const LOCK: &str = "tests/worlds/schemas_file/checkpoints.lock";
+
+#[derive(Serialize, Deserialize)]
+struct Progress {
+    lines: u32,
+    stage: Stage,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Stage {
+    Reading,
+    Failed { cause: String },
+}
+
+struct Import;
+
+#[actor(name = "shop.import")]
+impl Import {
+    fn init(_file: String) -> Self {
+        Self
+    }
+    #[call]
+    fn lines(&self) -> u32 {
+        0
+    }
+}
+
+fn residents() -> Schemas {
+    Schemas::of(&builder().named_values()).residents::<Import>("imports")
+}
+
+#[test]
+fn unchanged_checkpoints_show_no_change() {
+    assert_eq!(residents().checkpoints::<Progress>("imports").compare(LOCK).unwrap(), []);
+}
+
+#[test]
+fn a_type_that_cannot_read_the_locked_checkpoints_breaks() {
+    #[derive(Serialize, Deserialize)]
+    struct Progress {
+        lines: String,
+        stage: Stage,
+    }
+
+    let changes = residents().checkpoints::<Progress>("imports").compare(LOCK).unwrap();
+    let [change] = &changes[..] else { panic!("{changes:?}") };
+    assert_eq!(change.verdict(), Verdict::Breaks);
+    assert!(change.to_string().contains("checkpoints of imports"), "{change}");
+}
