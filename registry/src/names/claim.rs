@@ -61,11 +61,13 @@ impl Claim {
     /// should end the old one.
     ///
     /// The previous owner runs `terminate` and exits with `NameConflict`, unless its own claim chose [`notify`](Self::notify),
-    /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim does not wait for that. If the two nodes cannot reach each
-    /// other, as in a pause or a partition, it happens when they meet, provided that the newer actor is still running.
+    /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim does not wait for that, so that `terminate` can run
+    /// after the newer actor's `init`. If the two nodes cannot reach each other, as in a pause or a partition, it runs when they
+    /// meet, provided that the newer actor is still running.
     ///
-    /// If the previous owner is a transient child, it has then finished. A permanent child is restarted, and so replaces the newer
-    /// actor if it claims the name in `init`.
+    /// If the previous owner is a transient child, it has then finished, even if it fails before it can stop, or traps exits and
+    /// fails later. That does not apply after `notify`, or once `resolve` has returned `false`. A permanent child is restarted, and
+    /// so replaces the newer actor if it claims the name in `init`.
     ///
     /// A claim is newer than all those to the same name that its node has seen. Between other claims, the wall clocks of their
     /// nodes decide, and then the nodes' names.

@@ -103,6 +103,11 @@ impl Loss {
         } else {
             ExitReason::custom(ExitReason::NAME_CONFLICT, why)
         };
+        // The actor may fail before it obeys, and a restart would then take the name back.
+        if is_by_newer && matches!(policy, Policy::Exit | Policy::Resolve(_)) {
+            node.note_replaced(&loser);
+        }
+
         match policy {
             Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),
@@ -117,6 +122,8 @@ impl Loss {
                     resolving.abort();
                     if !matches!(should_exit, Ok(Ok(false))) {
                         host.exit_within(&loser, reason, RESOLVE_MAX);
+                    } else if is_by_newer {
+                        host.note_spared(&loser);
                     }
                 });
             }

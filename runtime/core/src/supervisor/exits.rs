@@ -37,8 +37,9 @@ impl Supervisor {
     ) {
         let (node, supervisor) = (cx.node().name(), self.reports.supervisor());
         let child = key.and_then(|key| self.id_of(key));
-        let state = key.and_then(|key| self.driver.state.children().get(key));
-        let is_replaced = state.is_some_and(|state| state.is_replaced_by(pid, reason));
+        let record = key.and_then(|key| self.records.get(&key));
+        let is_permanent = record.is_some_and(|record| record.spec.restart == Restart::Permanent);
+        let is_replaced = reason.class() == ExitClass::NewerClaim && !is_permanent;
         if has_moved || is_replaced || matches!(reason, ExitReason::Normal | ExitReason::Shutdown) {
             let reason = if has_moved { const { &ExitReason::Shutdown } } else { reason };
             tracing::debug!(%node, %supervisor, child, %pid, %reason, "child exited");
@@ -46,7 +47,6 @@ impl Supervisor {
         }
 
         // Each type has its own limit, so that one which keeps failing does not hide the failure of another.
-        let record = key.and_then(|key| self.records.get(&key));
         let subject = record.map_or("", |record| &record.spec.type_name);
         if let Some(line) = cx.node().admit_log_line(LogRate::BURST, "child exited", subject) {
             let is_temporary =

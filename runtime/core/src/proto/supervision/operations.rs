@@ -11,7 +11,7 @@ use super::tracks::{ChildSelector, Operation, Purpose, Queued, Request, TrackKey
 use super::{Answer, Outbox, Output, State};
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
-use crate::reason::{ExitClass, ExitReason};
+use crate::reason::ExitReason;
 
 impl State {
     pub(super) fn on_init(
@@ -185,10 +185,9 @@ impl State {
         let Some(operation) = self.tracks.operation_mut(track) else { return };
         let Some(child) = self.children.get_mut(key) else { return };
 
-        // A child that is replaced during `init` is killed if `init` takes too long.
+        // A child that is replaced during `init` may fail there, and is killed if `init` takes too long.
         if let (Purpose::Restart, SpawnError::InitFailed(reason)) = (operation.purpose, &error)
-            && child.can_be_replaced()
-            && reason.class() == ExitClass::NewerClaim
+            && child.is_replaced_by(reason)
         {
             child.is_replaced = true;
             self.finish_child(key, outbox);

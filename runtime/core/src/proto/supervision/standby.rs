@@ -13,7 +13,6 @@ use super::children::{Child, ChildKey, ChildStatus};
 use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
-use crate::pid::AnyPid;
 use crate::proto::retry::RetryPolicy;
 use crate::reason::ExitReason;
 
@@ -100,8 +99,8 @@ impl Child {
     /// Makes the child a standby if it exited because of a name conflict, or if it has a cluster name and has lost its saved
     /// state or its store. In the second case, another instance may have the name too. A replaced child does not wait for
     /// the name.
-    pub(super) fn note_exit(&mut self, pid: &AnyPid, reason: &ExitReason) {
-        if self.is_replaced_by(pid, reason) {
+    pub(super) fn note_exit(&mut self, reason: &ExitReason) {
+        if self.is_replaced_by(reason) {
             // The exit can arrive after the report of a stop, when the next instance may already be starting.
             self.is_replaced |=
                 matches!(self.status, ChildStatus::Running { .. } | ChildStatus::Stopping { .. });
