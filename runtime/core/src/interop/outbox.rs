@@ -56,6 +56,9 @@ pub(super) trait AnyOutbox: Send + Sync {
     /// The address, if that is a pid.
     fn pid(&self) -> Option<&AnyPid>;
 
+    /// The pid, if it is a child of `spawn_linked` on another node.
+    fn remote_child(&self) -> Option<&AnyPid>;
+
     fn backlog_length(&self) -> usize;
 
     /// The result completes when the present backlog has been sent, whatever is added to it later.
@@ -195,6 +198,10 @@ impl<A: Referable> AnyOutbox for Outbox<A> {
 
     fn pid(&self) -> Option<&AnyPid> {
         self.to.target().fixed_pid::<A>()
+    }
+
+    fn remote_child(&self) -> Option<&AnyPid> {
+        if self.watch.get()?.is_linked { self.pid() } else { None }
     }
 
     fn backlog_length(&self) -> usize {

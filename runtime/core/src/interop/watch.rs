@@ -1,4 +1,6 @@
 //! Learns of the exit of a relay's pid. A relay cannot be revived, so it outlasts a reset of the connection.
+//!
+//! The exception is a child of `spawn_linked` on another node. It is linked to its watch, so it exits when the session is lost.
 
 use std::sync::{Arc, Weak};
 
@@ -20,6 +22,8 @@ use crate::spawn::Spawn;
 pub(super) struct Watch<A: Referable> {
     listener: DownListener,
     started: watch::Sender<Weak<Outbox<A>>>,
+    /// Whether the pid is a child on another node, which is linked to `listener`.
+    pub(super) is_linked: bool,
 }
 
 impl<A: Referable> Watch<A> {
@@ -35,16 +39,19 @@ impl<A: Referable> Watch<A> {
                 }
             });
         });
-        Self { listener, started }
+        Self { listener, started, is_linked: false }
     }
 }
 
-/// Spawns an actor that is watched from its start, so that no exit comes too early.
+/// Spawns an actor that is watched from its start, so that no exit comes too early. An actor on another node is also linked, so
+/// that its own node ends it if this one is lost.
 pub(super) async fn spawn_watched<M: Protocol>(
     mut spawn: Spawn<M::Host>,
 ) -> Result<(Pid<M::Host>, Watch<M::Host>), SpawnError> {
-    let watch = Watch::new::<M>(&spawn.node);
-    spawn.options.link = false;
+    let is_linked = spawn.destination_node().is_some_and(|node| node != spawn.node.name());
+    let watch = Watch { is_linked, ..Watch::new::<M>(&spawn.node) };
+    watch.listener.trap_exits();
+    spawn.options.link = is_linked;
     let (pid, _monitor) = spawn.child_of(watch.listener.pid()).monitored().await?;
     Ok((pid, watch))
 }
@@ -81,6 +88,7 @@ async fn on_down<M: Protocol>(outbox: Weak<Outbox<M::Host>>, reason: ExitReason)
     let Outbox { node, to, lifeline, watch, .. } = &*outbox;
 
     if let (Some(pid), Some(watch)) = (outbox.pid(), watch.get())
+        && !watch.is_linked
         && was_reset(node, pid, &reason).await
     {
         return watch.listener.monitor(pid);

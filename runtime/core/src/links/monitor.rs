@@ -82,6 +82,12 @@ impl DownListener {
         self.cell.core().pid()
     }
 
+    /// Lets the listener outlive the children that are linked to it.
+    #[cfg(feature = "ractor")]
+    pub(crate) fn trap_exits(&self) {
+        let _ = self.cell.core().with_bonds(|bonds| bonds.set_trap_exits(true));
+    }
+
     /// Monitors one more actor, for which exactly one [`Down`] will arrive.
     pub(crate) fn monitor(&self, pid: &AnyPid) {
         self.cell.core().monitor(&self.node, self.lane, &self.node.bind(pid));
@@ -90,7 +96,10 @@ impl DownListener {
 
 impl Drop for DownListener {
     fn drop(&mut self) {
-        self.node.tear_down(&*self.cell, self.lane, ExitReason::Normal);
+        // A linked child would ignore `Normal`, and would then have no parent to exit with.
+        let has_child = self.cell.core().read_bonds(|bonds| bonds.links().next().is_some());
+        let reason = if has_child == Some(true) { ExitReason::Killed } else { ExitReason::Normal };
+        self.node.tear_down(&*self.cell, self.lane, reason);
     }
 }
 

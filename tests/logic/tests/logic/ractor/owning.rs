@@ -5,6 +5,7 @@ use starlings::interop::ractor::{Actor, ActorRef, call, cast};
 use starlings::interop::{actor_ref, owning_ref, spawn_linked};
 use starlings::prelude::*;
 use starlings::until;
+use starlings_testing::World;
 use tokio::time::{sleep, timeout};
 
 use super::clerk::*;
@@ -69,8 +70,15 @@ fn a_lost_node_ends_the_wait_for_a_stop() {
 #[test]
 fn a_stop_and_a_kill_outlast_a_reset_of_the_connection() {
     on_two_nodes(async |world, a, b| {
-        let stopped = own(&a, &b, Farewell::Returns).await?.clerk;
-        let killed = own(&a, &b, Farewell::Returns).await?.clerk;
+        let (boss, _) = Actor::spawn(None, Boss, ()).await?;
+        let hire = async || -> Outcome<ActorRef<ClerkMsg>> {
+            let pid = a.on(b.name()).spawn::<HostedClerk>(Farewell::Returns).await?;
+            let clerk = owning_ref(&a, None, &pid).await?;
+            sleep(SECOND).await;
+            clerk.link(boss.get_cell());
+            Ok(clerk)
+        };
+        let (stopped, killed) = (hire().await?, hire().await?);
         stopped.stop(None);
         killed.kill_and_wait(None).await?;
         tokio::task::yield_now().await;
@@ -104,10 +112,11 @@ fn two_owners_can_stop_one_actor_at_once() {
 }
 
 #[test]
-fn the_end_of_the_owners_node_leaves_the_actor_running() {
+fn the_end_of_the_owners_node_leaves_the_actor_of_an_owning_ref_running() {
     for is_graceful in [true, false] {
         on_two_nodes(async |world, a, b| {
-            let Owned { pid, clerk } = own(&a, &b, Farewell::Returns).await?;
+            let pid = a.on(b.name()).spawn::<HostedClerk>(Farewell::Returns).await?;
+            let clerk: ActorRef<ClerkMsg> = owning_ref(&a, None, &pid).await?;
             if is_graceful {
                 a.shutdown().await;
                 clerk.wait(Some(MINUTE)).await?;
@@ -120,6 +129,45 @@ fn the_end_of_the_owners_node_leaves_the_actor_running() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn a_linked_child_finishes_its_messages_when_its_supervisors_node_drains() {
+    on_two_nodes(async |_, a, b| {
+        let Owned { clerk, .. } = own(&a, &b, Farewell::Returns).await?;
+        cast!(clerk, ClerkMsg::File(1))?;
+        cast!(clerk, ClerkMsg::File(2))?;
+
+        a.shutdown().await;
+        assert_eq!(done(), ["filed 1", "filed 2", "post_stop"]);
+        assert_eq!(running_clerks(), 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_linked_child_exits_when_its_supervisors_node_is_lost() {
+    for lose in [World::crash, World::kill, World::power_off] {
+        on_two_nodes(async |world, a, b| {
+            let Owned { pid, .. } = own(&a, &b, Farewell::Returns).await?;
+            let exit = b.monitor(&pid);
+            lose(world, &a);
+            timeout(MINUTE, exit).await?;
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_partition_ends_a_linked_child_and_tells_its_supervisor() {
+    on_two_nodes(async |world, a, b| {
+        own(&a, &b, Farewell::Returns).await?;
+        world.partition(&[&a], &[&b]);
+        sleep(MINUTE).await;
+        assert_eq!(heard(), ["failed: NoConnection"]);
+        assert_eq!(running_clerks(), 0);
+        Ok(())
+    });
 }
 
 #[test]
