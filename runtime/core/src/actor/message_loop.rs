@@ -45,34 +45,37 @@ pub(super) fn serve<'a, A: Actor>(
     async move {
         let reason = loop {
             let front = state.peek(actor);
-            if let Front::ReadyMessage { method } = front {
+            let outcome = if let Front::ReadyMessage { method } = front {
                 let message = state.begin_ready_message(method);
-                actor.handle(message, state.cx()).await?;
+                actor.handle(message, state.cx()).await
             } else {
                 match state.begin_next(front, actor) {
                     // A message misses the fast path if it was postponed, for example, or if it is traced.
-                    Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await?,
+                    Next::Item(Item::Message(message)) => actor.handle(message, state.cx()).await,
                     Next::Item(Item::Traced(message)) => {
                         let cell = state.cell();
-                        traced::handle(actor, *message, state.cx(), cell).await?;
+                        traced::handle(actor, *message, state.cx(), cell).await
                     }
 
                     // A future that a handler gave to `cx.then` has completed, so its closure runs.
                     Next::Item(Item::Info(info)) if Continuation::is_in(&info) => {
-                        Continuation::run(info, actor, state.cx())?;
+                        Continuation::run(info, actor, state.cx())
                     }
 
                     // Any other event, such as a timer or the exit of a monitored actor, goes to the actor.
                     Next::Item(Item::Info(info)) if traced::is_traced::<A>(&info) => {
                         let cell = state.cell();
-                        traced::info(actor, info, state.cx(), cell).await?;
+                        traced::info(actor, info, state.cx(), cell).await
                     }
-                    Next::Item(Item::Info(info)) => actor.info(info, state.cx()).await?,
+                    Next::Item(Item::Info(info)) => actor.info(info, state.cx()).await,
 
                     // The item was postponed, or is no longer wanted.
-                    Next::Skip => {}
+                    Next::Skip => Ok(()),
                     // An actor with saved state has a gate, which stays closed until its store is ready for the next message.
-                    Next::WaitForGate => state.wait_for_gate().await,
+                    Next::WaitForGate => {
+                        state.wait_for_gate().await;
+                        Ok(())
+                    }
                     // The mailbox provides the next batch, unless the actor has been asked to stop.
                     Next::RefillOrStop => {
                         state.note_idle();
@@ -82,7 +85,8 @@ pub(super) fn serve<'a, A: Actor>(
                         }
                     }
                 }
-            }
+            };
+            outcome.map_err(|reason| state.exit_with(reason))?;
 
             match state.finish_item(&mut fairness) {
                 AfterMessage::Continue => {}
