@@ -58,6 +58,16 @@ impl Config {
         }
     }
 
+    /// Takes 10 ms, and leaves one step to a closure.
+    #[cast]
+    async fn mail(&mut self, cx: &mut Cx<Self>) {
+        sleep(ms(10)).await;
+        cx.then(async {}, |config, (), _| {
+            config.steps.fetch_add(1, SeqCst);
+            Ok(())
+        });
+    }
+
     fn is_free(&self) -> bool {
         !self.is_working
     }
@@ -167,6 +177,20 @@ async fn drains_finish_chained_and_postponed_continuations() {
         assert_eq!(steps.load(SeqCst), 10, "{stopped}");
         assert!(began.elapsed() < secs(2), "{stopped}: {:?}", began.elapsed());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_that_runs_out_of_time_runs_the_closures_behind_the_backlog() {
+    let node = Node::local().await.unwrap();
+    let steps = Steps::default();
+    let config = node.spawn::<Config>(Arc::clone(&steps)).await.unwrap();
+    for _ in 0..2000 {
+        config.mail().unwrap();
+    }
+
+    assert_eq!(node.drain(&config, secs(5)).await, ExitReason::Killed);
+    let steps = steps.load(SeqCst);
+    assert!(steps >= 495, "{steps} of 500 closures have run");
 }
 
 #[tokio::test(start_paused = true)]

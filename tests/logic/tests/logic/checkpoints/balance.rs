@@ -118,6 +118,18 @@ fn residents_that_stay_lopsided_are_a_problem_of_the_fullest_host() {
 }
 
 #[test]
+fn residents_that_are_pinned_on_purpose_are_no_problem() {
+    seeds(1).run(async |world| {
+        let [a] = crowded(&world, without_checkpoints().pin_running()).await?;
+        hosts_of(&world, ["b"], without_checkpoints().pin_running()).await?;
+        wait(95).await;
+        assert_eq!(ids_on(&a).await?.len(), 90);
+        assert_eq!(problem(&a, "ResidentsLopsided"), None);
+        Ok(())
+    });
+}
+
+#[test]
 fn residents_that_are_spread_evenly_are_no_problem() {
     seeds(1).run(async |world| {
         let hosts: [Node; 2] = crowded(&world, without_checkpoints()).await?;

@@ -129,3 +129,34 @@ fn a_rolling_restart_is_no_incident() {
         });
     }
 }
+
+/// Keeps its state only in checkpoints, and has no handler for `HandedOn`.
+struct Tally;
+
+#[actor(name = "it.checkpointed_tally")]
+impl Tally {
+    fn init(cx: &mut Cx<Self>) -> anyhow::Result<Self> {
+        let starts: u32 = cx.handed_on_or_default()?;
+        cx.checkpoint(&(starts + 1))?;
+        Ok(Self)
+    }
+}
+
+#[test]
+fn a_resident_with_a_checkpoint_needs_no_handler_for_the_state_of_a_stale_instance() {
+    seeds(1).run(async |world| {
+        let keyed = Keyed::<Tally>::residents().shards(16).checkpoints::<u32>();
+        let [a, b, c] = cluster_of(&world, keyed).await?;
+        for id in ids() {
+            a.keyed::<Tally>("scores").start(&id, ()).await?;
+        }
+        wait(1).await;
+
+        Absence::Pause.begin(&world, &[&a, &b], &[&c]).await;
+        world.resume(&c);
+        wait(30).await;
+        assert_eq!(events(&c, RAN_TWICE).await?.len(), 1);
+        assert_eq!([&a, &b].map(|host| problem(host, "UnhandledEvent")), [None, None]);
+        Ok(())
+    });
+}

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use starlings::interop;
-use starlings::interop::ractor::{call_t, cast};
+use starlings::interop::ractor::{Actor, ActorRef, call_t, cast};
 use starlings::prelude::*;
 use starlings::until;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::actors::*;
+use super::clerk::{done, note};
 use super::{
     MINUTE, Outcome, SECOND, far_till, on_two_nodes, on_two_nodes_with, reported, singleton,
     stopped, worked,
@@ -69,7 +71,7 @@ async fn a_drain_waits_for_an_actor_that_has_no_thread() -> Outcome {
         loop {
             let began = Instant::now();
             while began.elapsed() < Duration::from_micros(1500) {}
-            tokio::task::yield_now().await;
+            yield_now().await;
         }
     });
 
@@ -216,4 +218,73 @@ fn a_crash_during_a_drain_keeps_its_reason() {
         assert_eq!(a.drain(&spawned, MINUTE).await, jammed);
         Ok(())
     });
+}
+
+/// Has its ractor child parse one row after another.
+struct Import;
+
+#[interop::hosted(Import, spawnable = false)]
+enum ImportMsg {
+    RowsLeft(u32),
+}
+
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
+impl Actor for Import {
+    type Msg = ImportMsg;
+    type State = ActorRef<u32>;
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<ImportMsg>, (): ()) -> Done<Self::State> {
+        Ok(Actor::spawn_linked(None, Parser(myself.clone()), (), myself.get_cell()).await?.0)
+    }
+
+    async fn handle(
+        &self,
+        _: ActorRef<ImportMsg>,
+        message: ImportMsg,
+        parser: &mut Self::State,
+    ) -> Done {
+        match message {
+            ImportMsg::RowsLeft(0) => note("imported"),
+            ImportMsg::RowsLeft(rows) => parser.cast(rows)?,
+        }
+        Ok(())
+    }
+}
+
+struct Parser(ActorRef<ImportMsg>);
+
+#[cfg_attr(feature = "async-trait", starlings::interop::ractor::async_trait)]
+impl Actor for Parser {
+    type Msg = u32;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _: ActorRef<u32>, (): ()) -> Done {
+        Ok(())
+    }
+
+    async fn handle(&self, _: ActorRef<u32>, rows: u32, (): &mut ()) -> Done {
+        for _ in 0..10 {
+            yield_now().await;
+        }
+        Ok(self.0.cast(ImportMsg::RowsLeft(rows - 1))?)
+    }
+}
+
+#[test]
+fn a_drain_waits_for_an_actor_that_takes_turns_with_its_ractor_child() {
+    for is_of_node in [false, true] {
+        on_two_nodes(async |_, a, _| {
+            let import = a.spawn::<HostedImport>(()).await?;
+            import.rows_left(100)?;
+            if is_of_node {
+                a.shutdown().await;
+            } else {
+                a.drain(&import, MINUTE).await;
+            }
+            assert_eq!(done(), ["imported"]);
+            Ok(())
+        });
+    }
 }

@@ -181,16 +181,23 @@ async fn an_actor_that_has_worked_since_its_hand_on_is_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_singleton_that_exits_with_its_remote_parent_is_reported() {
-    let warnings = Warnings::listen();
-    let [a, b] = spawning_pair().await;
-    let parent = b.spawn::<Customer>(()).await.unwrap();
-    parent.spawn_singleton_on(a.name().clone()).await.unwrap();
+async fn a_singleton_that_exits_with_its_remote_parent_is_not_reported() {
+    for is_lost in [false, true] {
+        let warnings = Warnings::listen();
+        let [a, b] = spawning_pair().await;
+        let parent = b.spawn::<Customer>(()).await.unwrap();
+        parent.spawn_singleton_on(a.name().clone()).await.unwrap();
+        let exit = a.monitor(&a.names().whereis("acme").unwrap());
 
-    assert!(a.disconnect(b.name()));
-    problem(&a, "StateLostThroughLink", 1).await;
-    let line = warnings.only("an actor exited with its parent and lost its unsaved state");
-    assert!(line.contains("key=acme") && line.contains("a supervisor on its own node"), "{line}");
+        if is_lost {
+            assert!(a.disconnect(b.name()));
+        } else {
+            b.shutdown().await;
+        }
+        exit.await;
+        assert_eq!(warnings.containing("lost its unsaved state"), [""; 0]);
+        assert!(a.problems().iter().all(|problem| problem.kind != "StateLostThroughLink"));
+    }
 }
 
 #[tokio::test(start_paused = true)]
