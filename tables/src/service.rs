@@ -141,6 +141,18 @@ impl Tables {
         node.find_extension::<Database>().is_some_and(|database| !database.has_session())
     }
 
+    /// Whether a node can get strong names, as far as it knows. During a start or an election it can, because a request waits for
+    /// the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_grant(node: &Node) -> bool {
+        if node.find_extension::<Database>().is_some() {
+            return !Self::lacks_database(node);
+        }
+        node.find_extension::<Self>()
+            .is_none_or(|tables| !tables.driver().read(State::lacks_quorum))
+    }
+
     fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
         let (shared, file) = match storage {
             Storage::Memory => (Shared::default(), None),

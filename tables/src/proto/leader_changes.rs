@@ -16,6 +16,7 @@ const CAUSE_AGE_MIN: Duration = Duration::from_secs(2);
 pub(super) struct LeaderChanges {
     /// When a leader was last known, or the node began.
     led_at: Duration,
+    noted_at: Duration,
     latest: Option<Result<NodeId, NoQuorumCause>>,
     changed_at: Duration,
     told: Option<Result<NodeId, NoQuorumCause>>,
@@ -23,7 +24,12 @@ pub(super) struct LeaderChanges {
 
 impl LeaderChanges {
     pub(super) const fn new(now: Duration) -> Self {
-        Self { led_at: now, latest: None, changed_at: now, told: None }
+        Self { led_at: now, noted_at: now, latest: None, changed_at: now, told: None }
+    }
+
+    /// Whether the node has had no leader for longer than a start or an election takes.
+    pub(super) fn is_leaderless_for_long(&self) -> bool {
+        self.led_at + LEADERLESS_MAX <= self.noted_at
     }
 
     /// Records the leader, or why there is none. Returns an event if that has changed.
@@ -32,13 +38,13 @@ impl LeaderChanges {
         now: Duration,
         leader: Result<NodeId, NoQuorumCause>,
     ) -> Option<Event> {
+        self.noted_at = now;
         self.led_at = if leader.is_ok() { now } else { self.led_at };
         if self.latest.as_ref() != Some(&leader) {
             self.latest = Some(leader.clone());
             self.changed_at = now;
         }
-        let is_lasting =
-            self.led_at + LEADERLESS_MAX <= now && self.changed_at + CAUSE_AGE_MIN <= now;
+        let is_lasting = self.is_leaderless_for_long() && self.changed_at + CAUSE_AGE_MIN <= now;
         if self.told.as_ref() == Some(&leader) || (leader.is_err() && !is_lasting) {
             return None;
         }

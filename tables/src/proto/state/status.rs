@@ -169,6 +169,12 @@ impl State {
             && !voters.contains(&self.id)
     }
 
+    /// Whether this node has halted, or has had no leader for longer than a start or an election takes.
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.halt.is_some()
+            || (self.leader().is_none() && self.leader_changes.is_leaderless_for_long())
+    }
+
     pub(super) fn leader(&self) -> Option<MemberId> {
         let leader = match &self.guest {
             Some(guest) => self.announced_leader(guest.group).map(|(id, _)| id),
