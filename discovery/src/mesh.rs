@@ -56,6 +56,16 @@ pub fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -
         mesh: Arc::downgrade(&mesh),
         transport: Arc::downgrade(&transport),
     }));
+    let listener = Arc::downgrade(&mesh);
+    transport.on_host_change(move |peer, host| {
+        let input = match host {
+            Some(host) => Input::Sees { peer: peer.clone(), host },
+            None => Input::Detoured(peer.clone()),
+        };
+        if let Some(mesh) = listener.upgrade() {
+            mesh.apply(|state, now, outbox| step(state, now, input, outbox));
+        }
+    });
     child("mesh", move |_| Arc::clone(&mesh) as Arc<dyn Service>)
 }
 

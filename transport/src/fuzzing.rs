@@ -2,6 +2,7 @@
 
 use std::future::Future as _;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::cookie::Cookie;
@@ -10,7 +11,8 @@ use crate::pack;
 #[cfg(feature = "tls")]
 use crate::pipe::{Binding, PeerIdentity, credentials};
 use crate::proto::membership::{self, Fact, Message, Update};
-use crate::wire::FrameKind;
+use crate::proto::stream::{Received, Retained};
+use crate::wire::{self, Answer, FrameKind, Offer, Receipt, Request};
 
 #[cfg(feature = "websocket")]
 pub use crate::pipe::websocket::fuzzing::{admitted, proxy_answer, unwrapped};
@@ -85,6 +87,47 @@ pub fn pack(batch: &mut Vec<u8>) {
 pub fn unpack(body: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     pack::unpack(body, &mut out).ok().map(|()| out)
+}
+
+/// Decodes bytes as each of the messages that resume a session, and returns the successful ones encoded again.
+#[must_use]
+pub fn resumption_messages(bytes: &[u8]) -> Vec<Vec<u8>> {
+    fn again<M: serde::Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
+        postcard::to_allocvec(&wire::decode::<M>(bytes)?).ok()
+    }
+    let decoders = [again::<Offer>, again::<Request>, again::<Answer>, again::<Receipt>];
+    decoders.into_iter().filter_map(|again| again(bytes)).collect()
+}
+
+/// What a lane passes on of a new connection's bytes, if they arrive in chunks of at most `step`, and the lane has already
+/// received `before` bytes. `None` if their offset leaves a gap.
+#[must_use]
+pub fn resumed(before: usize, bytes: &[u8], step: usize) -> Option<Vec<u8>> {
+    let mut received = Received::default();
+    received.take(&vec![0; before]).ok()?;
+    received.rewind();
+    let mut passed_on = Vec::new();
+    for chunk in bytes.chunks(step.max(1)) {
+        passed_on.extend(chunk.iter().skip(received.take(chunk).ok()?));
+    }
+    Some(passed_on)
+}
+
+/// The bytes that a lane sends on a new connection, after it has written `bytes`, and the peer has acknowledged these offsets.
+#[must_use]
+pub fn replayed(bytes: &[u8], acknowledged: &[u64]) -> Vec<u8> {
+    let mut retained = Retained::new(Arc::default());
+    let (copied, shared) = bytes.split_at(bytes.len() / 2);
+    retained.push(copied);
+    retained.push_shared(&Arc::new(shared.to_vec().into()), 0..shared.len());
+    acknowledged.iter().for_each(|offset| retained.release(*offset));
+    retained.rewind();
+    let mut replay = Vec::new();
+    while !retained.unsent().is_empty() {
+        replay.extend(retained.unsent());
+        retained.advance(retained.unsent().len());
+    }
+    replay
 }
 
 /// A datagram of the membership: its body with the tag of this cookie.

@@ -3,7 +3,7 @@
 //! threads run the other lanes for messages. So each message reaches its actor without changing threads.
 //!
 //! A node whose actors block every thread of the program still looks alive to its peers, and still answers their
-//! service requests. A slow service does not delay heartbeats.
+//! service requests. A slow service does not delay heartbeats. Neither does relaying for other nodes, which has its own thread.
 //!
 //! Sharing the thread of the heartbeats would let a slow service make its node look dead. The services' messages cannot use
 //! the control lane, which is exempt from the closing of idle sessions and from the wait after a suspension.
@@ -24,22 +24,27 @@ pub(crate) struct Threads {
     program: Platform,
     own: Platform,
     services: Platform,
-    /// The runtimes of `own` and `services`, unless those are the program's.
+    relays: Platform,
+    /// The runtimes of `own`, `services` and `relays`, unless those are the program's.
     runtimes: Vec<Runtime>,
 }
 
 impl Threads {
     /// Starts `count` network threads and the service thread. If `count` is 0, or in a simulator, the transport and the
     /// services share the program's threads instead. Under [a paused clock](Platform::has_paused_clock), only the
-    /// services do.
-    pub(crate) fn start(count: usize, program: Platform) -> io::Result<Self> {
+    /// services do. Only a node that `is_relaying` gets a thread for that.
+    pub(crate) fn start(count: usize, is_relaying: bool, program: Platform) -> io::Result<Self> {
         let own = program.clone();
         let services = program.clone();
-        let mut threads = Self { program, own, services, runtimes: Vec::new() };
+        let relays = program.clone();
+        let mut threads = Self { program, own, services, relays, runtimes: Vec::new() };
         if count > 0 && threads.program.simulator().is_none() {
             threads.own = threads.add("starlings-net", count)?;
             if !threads.program.has_paused_clock() {
                 threads.services = threads.add("starlings-serve", 1)?;
+            }
+            if is_relaying {
+                threads.relays = threads.add("starlings-relay", 1)?;
             }
         }
         Ok(threads)
@@ -61,6 +66,10 @@ impl Threads {
 
     pub(crate) fn services(&self) -> &Platform {
         &self.services
+    }
+
+    pub(crate) fn relays(&self) -> &Platform {
+        &self.relays
     }
 
     pub(crate) fn own(&self) -> &Platform {

@@ -70,6 +70,8 @@ pub(crate) enum Input {
     Received { from: NodeInstance, message: Message },
     /// The remote end of the session with a peer is at this host.
     Sees { peer: NodeInstance, host: IpAddr },
+    /// The session with a peer has moved to a detour, so the host at which that peer saw this node may be outdated.
+    Detoured(NodeInstance),
     /// The deadline has passed.
     Elapsed,
 }
@@ -222,6 +224,12 @@ impl State {
                 if self.is_connected(&peer) {
                     outbox.push(Output::Send { to: peer, message: Message::Seen(host) });
                 }
+            }
+            Input::Detoured(peer) => {
+                if let Some(peer) = self.peers.get_mut(&peer.node) {
+                    peer.sees_at = None;
+                }
+                self.announce_address(outbox);
             }
             Input::Elapsed => self.on_elapsed(now, outbox),
         }

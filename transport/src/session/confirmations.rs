@@ -47,11 +47,12 @@ impl Confirmations {
         std::mem::take(&mut *delivered).into_iter().for_each(confirm);
     }
 
-    /// Calls `confirm` with each added message. Never returns.
-    async fn drive(&self, mut confirm: impl FnMut(u32)) {
+    /// Calls `confirm` with each added message, and `end_batch` after each batch. Never returns.
+    async fn drive(&self, mut confirm: impl FnMut(u32), end_batch: impl Fn()) {
         loop {
             self.added.notified().await;
             self.flush(&mut confirm);
+            end_batch();
             let _ = tokio::time::timeout(INTERVAL, self.urgent.notified()).await;
         }
     }
@@ -73,7 +74,11 @@ impl Session {
 
 /// Confirms delivered messages to the peer, for as long as the session lives.
 pub(super) async fn drive_confirmations(session: Arc<Session>) {
-    session.confirmations.drive(|message| session.confirm(message)).await;
+    // The receipt lets the peer release the messages, whose memory may belong to its program.
+    session
+        .confirmations
+        .drive(|message| session.confirm(message), || session.send_receipt())
+        .await;
 }
 
 #[cfg(test)]
@@ -101,7 +106,7 @@ mod tests {
             tokio::time::sleep(2 * INTERVAL).await;
         };
         tokio::select! {
-            () = confirmations.drive(|message| said.lock().push((message, start.elapsed()))) => {}
+            () = confirmations.drive(|message| said.lock().push((message, start.elapsed())), || {}) => {}
             () = deliver => {}
         }
         let short = 3 * SOON;

@@ -113,6 +113,19 @@ fn a_node_learns_where_it_is_seen() {
     assert_eq!(seen(&mut elsewhere, 1, "10.0.0.1"), []);
 }
 
+/// Sequence: the node's machine gets a new address. One session is resumed from there, and another moves to a detour.
+#[test]
+fn a_peer_behind_a_detour_is_told_the_address_that_others_see() {
+    let mut state = State::new(instance(0, 1).node, None).at_any(Some(7));
+    for peer in 1..3 {
+        run(&mut state, Input::Up(instance(peer, 1)));
+        seen(&mut state, peer, "10.0.0.1");
+    }
+    assert_eq!(seen(&mut state, 1, "10.0.0.2"), [(1, "10.0.0.2:7".to_owned())]);
+    let said = run(&mut state, Input::Detoured(instance(2, 1)));
+    assert_eq!(told(said), [(2, "10.0.0.2:7".to_owned())]);
+}
+
 /// Sequence: a peer in a container on this machine connects, sees the node at an address that other machines cannot reach,
 /// and exits. Then the node connects to another machine.
 #[test]

@@ -1,4 +1,7 @@
 //! Sessions between simulated nodes, with simultaneous dials, silence, cuts, partitions, crashes and restarts.
+//!
+//! These nodes exchange frames. Resumptions and detours work on bytes, so `transport/src/transport/tests/middleboxes.rs` simulates
+//! them with the real driver.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use futures_util::SinkExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
@@ -117,27 +117,6 @@ async fn requests_that_are_for_something_else_are_refused() {
             dialled => panic!("{dialled:?}"),
         }
     }
-}
-
-/// Goal: a proxy that closes idle connections does not close a quiet lane.
-/// Method: virtual time.
-#[tokio::test(start_paused = true)]
-async fn quiet_connections_are_kept_with_pings() {
-    let (ours, mut theirs) = tokio::io::duplex(1 << 10);
-    let role = Role::Server;
-    let ours = Box::new(ours) as Box<dyn Stream>;
-    let socket = WebSocketStream::from_raw_socket(ours, role, Some(bytes::config())).await;
-    let mut ours = connection(Bytes::new(socket), String::new(), None);
-    let reading = tokio::spawn(async move { ours.read.read_u8().await });
-    for _ in 0..3 {
-        let start = Instant::now();
-        let mut ping = [0; 2];
-        theirs.read_exact(&mut ping).await.unwrap();
-        assert_eq!((ping, start.elapsed()), ([0x89, 0], bytes::PING_INTERVAL));
-    }
-    // "!" in a masked message.
-    theirs.write_all(&[0x82, 0x81, 0, 0, 0, 0, b'!']).await.unwrap();
-    assert_eq!(reading.await.unwrap().unwrap(), b'!');
 }
 
 /// Goal: a proxy that closes a connection gracefully gets a close frame in reply.

@@ -3,16 +3,21 @@
 //! The pieces bypass the lane's buffer, so that they are not copied into it. They share the lane's sequence numbers with the
 //! buffered frames, and the peer expects those numbers in order. A piece therefore gets a number only while the buffer is empty.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::task::{Poll, ready};
 
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::pacing::{Pace, give_up_budget_while_pending};
-use crate::frame;
+use crate::frame::{self, ENVELOPE_BYTES_MAX};
 use crate::lane::Lane;
 use crate::pack::compress_frames;
 use crate::proto::bulk::Piece;
+use crate::proto::stream::Retained;
 use crate::session::Session;
+use crate::session::stream::Resumable;
 use crate::wire::FrameKind;
 
 /// The maximum number of pieces in one write. A short message that is queued behind a long one is a piece too.
@@ -22,6 +27,8 @@ const PIECES_AT_ONCE: usize = 256;
 pub(super) struct FragmentWriter<'a> {
     session: &'a Session,
     lane: &'a Lane,
+    /// The lane's stream, if the session can be resumed.
+    resumable: Option<Resumable>,
     pace: Pace,
     /// A piece that has left the queue, but has no sequence number yet.
     unnumbered: Option<Piece>,
@@ -45,8 +52,8 @@ pub(super) struct Frame {
 }
 
 impl<'a> FragmentWriter<'a> {
-    pub(super) fn new(session: &'a Session, lane: &'a Lane) -> Self {
-        Self { session, lane, pace: Pace::default(), unnumbered: None }
+    pub(super) fn new(session: &'a Session, lane: &'a Lane, resumable: Option<Resumable>) -> Self {
+        Self { session, lane, resumable, pace: Pace::default(), unnumbered: None }
     }
 
     /// Takes enough pieces for one write from the queued messages, in round-robin order.
@@ -86,7 +93,7 @@ impl<'a> FragmentWriter<'a> {
     ) -> io::Result<()> {
         let bytes = match threshold {
             Some(threshold) => write_compressed(frames, threshold, stream).await?,
-            None => write_uncompressed(frames, stream).await?,
+            None => write_uncompressed(frames, stream, self.resumable.as_ref()).await?,
         };
         self.lane.meter.note_sent(bytes);
         self.pace.yield_after_write(frames).await;
@@ -115,22 +122,63 @@ impl Frame {
 }
 
 /// Writes the frames uncompressed. Returns the number of bytes written.
+///
+/// If `stream` is `resumable`, it would retain a copy of what it is given, so the pieces are handed to it directly.
 async fn write_uncompressed(
     frames: &[Frame],
     stream: &mut (impl AsyncWrite + Unpin),
+    resumable: Option<&Resumable>,
 ) -> io::Result<usize> {
     let parts = frames.iter().flat_map(Frame::parts).filter(|part| !part.is_empty());
     let mut slices: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
     let bytes = slices.iter().map(|slice| slice.len()).sum();
 
     let mut rest = &mut slices[..];
+    let mut written = 0;
     while !rest.is_empty() {
-        match stream.write_vectored(rest).await? {
-            0 => return Err(io::ErrorKind::WriteZero.into()),
-            written => IoSlice::advance_slices(&mut rest, written),
+        let count = match resumable {
+            None => stream.write_vectored(rest).await?,
+            Some(resumable) => {
+                poll_fn(|context| {
+                    resumable.poll_outgoing(context, |connection, retained, context| {
+                        let count = ready!(connection.poll_write_vectored(context, rest))?;
+                        retain(frames, written..written + count, retained);
+                        Poll::Ready(Ok(count))
+                    })
+                })
+                .await?
+            }
+        };
+        if count == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
         }
+        IoSlice::advance_slices(&mut rest, count);
+        written += count;
     }
     Ok(bytes)
+}
+
+/// Retains this range of the frames' bytes. Heads and short messages are copied.
+fn retain(frames: &[Frame], range: Range<usize>, retained: &mut Retained) {
+    // Returns the indices of the next `len` bytes that lie within the range.
+    let mut start = 0;
+    let mut overlap = |len: usize| {
+        let index = |offset: usize| offset.saturating_sub(start).min(len);
+        let overlap = index(range.start)..index(range.end);
+        start += len;
+        overlap
+    };
+
+    for Frame { head, piece } in frames {
+        retained.push(head.get(overlap(head.len())).unwrap_or_default());
+        let part = overlap(piece.range.len());
+        let part = piece.range.start + part.start..piece.range.start + part.end;
+        if piece.message.len() > ENVELOPE_BYTES_MAX {
+            retained.push_shared(&piece.message, part);
+        } else {
+            piece.message.range(part).into_iter().for_each(|bytes| retained.push(bytes));
+        }
+    }
 }
 
 /// Compresses and writes the frames one by one. Returns the number of bytes written.

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use starlings_runtime::DownReason;
 
-use super::super::{GRACE, Input, Output, State};
+use super::super::{GRACE, Input, Output, QUIET_MAX, State};
 use super::{Facts, IdleRules};
 use crate::wire::{Goodbye, Idle, Pulse};
 
@@ -137,8 +137,8 @@ fn side_that_needs_it_or_is_not_quiet_or_misses_something_declines() {
 #[test]
 fn side_that_closes_no_sessions_does_not_poll() {
     let mut never = state(None, true);
-    assert_eq!(handle(&mut never, 500_000, Input::Elapsed), []);
-    assert_eq!(never.deadline(), Some(at(1_000_000)));
+    assert_eq!(handle(&mut never, 5_000, Input::Elapsed), []);
+    assert_eq!(never.deadline(), Some(QUIET_MAX));
 }
 
 #[test]
