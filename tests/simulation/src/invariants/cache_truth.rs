@@ -20,6 +20,7 @@ use crate::world::{Step, World};
 struct Write {
     key: Text,
     end: Option<Duration>,
+    version: Option<u64>,
     /// The operations that removed it.
     removed: Vec<Name>,
     /// Earlier writes of the key that the writer had held, and that had already expired.
@@ -88,7 +89,8 @@ impl CacheTruth {
                     self.writes.get(*name).is_some_and(|it| it.key == key && it.is_over(now))
                 });
                 let follows = had.cloned().collect();
-                let write = Write { key, end, removed, follows, is_doubtful: false };
+                let version = act.version;
+                let write = Write { key, end, version, removed, follows, is_doubtful: false };
                 self.writes.insert(act.by.clone(), write);
             }
         }
@@ -121,6 +123,7 @@ impl CacheTruth {
     }
 
     /// When a write expires, the writes that lost to it are removed too, by an operation of the first replica to notice.
+    /// A versioned write that has lost is removed at once, by its own replica.
     fn note_beaten(&mut self, now: Duration, node: &Node, gone: &BTreeSet<Name>) {
         let key_over = |name: &Name| {
             let write = self.writes.get(name).filter(|write| write.is_over(now));
@@ -128,8 +131,10 @@ impl CacheTruth {
         };
         let over: Vec<_> = gone.iter().filter_map(key_over).collect();
         for name in gone {
+            let is_own_loser = name.0 == node.latest().0 && self.has_lost_by_version(node, name);
             let may_be_beaten = |write: &&mut Write| {
-                over.iter().any(|(by, key)| *key == write.key && !write.follows.contains(by))
+                is_own_loser
+                    || over.iter().any(|(by, key)| *key == write.key && !write.follows.contains(by))
             };
             if let Some(write) = self.writes.get_mut(name).filter(may_be_beaten)
                 && !write.is_over(now)
@@ -142,6 +147,21 @@ impl CacheTruth {
                 write.removed.push(node.latest());
             }
         }
+    }
+
+    /// Whether a replica has received another write of the key, with a version that is at least as high.
+    fn has_lost_by_version(&self, node: &Node, name: &Name) -> bool {
+        let Some(loser) = self.writes.get(name) else { return false };
+        if loser.version.is_none() {
+            return false;
+        }
+
+        let held = node.held(&loser.key);
+        self.writes.iter().any(|(other, write)| {
+            let is_rival = other.0 != name.0 && write.key == loser.key;
+            let is_received = node.knows(other) || held.contains_key(other);
+            is_rival && is_received && write.version >= loser.version
+        })
     }
 }
 

@@ -110,6 +110,8 @@ pub struct Act {
     pub missing: Vec<(ReplicaId, RangeInclusive<u64>)>,
     /// The value that was put, and when it expires.
     pub put: Option<(Text, Option<Duration>)>,
+    /// The version of a versioned put.
+    pub version: Option<u64>,
     /// The amount that was added to a counter.
     pub added: Option<u32>,
 }
@@ -314,7 +316,7 @@ impl Node {
         let removed = seen.map(|(name, _)| name).collect();
         let missing = self.cache.missing_of(key.as_bytes());
         self.act(outputs, write);
-        Act { key, by: self.latest(), removed, missing, put: None, added: None }
+        Act { key, by: self.latest(), removed, missing, put: None, version: None, added: None }
     }
 
     /// Returns a value that no other put has, and that has at least `bytes`.
@@ -340,7 +342,7 @@ impl Node {
         if expected != Ok(true) {
             return None;
         }
-        Some(Act { put: Some((value, None)), missing: Vec::new(), ..act })
+        Some(Act { put: Some((value, None)), version: Some(version), missing: Vec::new(), ..act })
     }
 
     fn put(
