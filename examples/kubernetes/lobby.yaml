@@ -57,6 +57,7 @@ spec:
             - {name: STARLINGS_ADVERTISE, value: "$(POD_IP):4040"}
             - {name: STARLINGS_DISCOVER, value: "dns:lobby:4040"}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
+            - {name: STARLINGS_RECOVERY, value: detour}
             - {name: STARLINGS_COOKIE, valueFrom: {secretKeyRef: {name: lobby, key: cookie}}}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: lobby, key: token, optional: true}}}

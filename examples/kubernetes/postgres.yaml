@@ -52,6 +52,7 @@ spec:
             - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
             - {name: STARLINGS_STORE, valueFrom: {secretKeyRef: {name: shop, key: store}}}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
+            - {name: STARLINGS_RECOVERY, value: detour}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}

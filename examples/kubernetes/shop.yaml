@@ -65,6 +65,7 @@ spec:
             - {name: STARLINGS_VOTERS, value: "shop@shop-0.shop shop@shop-1.shop shop@shop-2.shop"}
             - {name: STARLINGS_STORE, value: /var/lib/shop}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
+            - {name: STARLINGS_RECOVERY, value: detour}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
             - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}

@@ -10,6 +10,7 @@ mod deployments;
 mod lifecycle;
 mod procedures;
 mod programs;
+mod recovery;
 #[expect(dead_code, reason = "these tests need only single servers")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;

@@ -16,6 +16,7 @@ const VOTER: &[(&str, &str)] = &[
     ("OBSERVER", "0.0.0.0:9911"),
     ("OBSERVER_TOKEN", "S3cret-token-of-the-page"),
     ("NAMES", "off"),
+    ("RECOVERY", "detour"),
     ("CREATE_UNTIL", "2020-01-05"),
     ("GRACE_PERIOD", "45"),
 ];
@@ -60,6 +61,7 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("DISCOVER", "'hosts:h2:4040,h3:4040', 'dns:shop:4040'"),
         ("NAMES", "OFF"),
         ("NAMES", ""),
+        ("RECOVERY", "Detour"),
         ("GRACE_PERIOD", "45 S"),
         ("GRACE_PERIOD", "45 seconds"),
         ("GRACE_PERIOD", "0m45s"),
@@ -159,6 +161,7 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("CREATE", "false")], "CREATE must"),
         (&[("GRACE_PERIOD", "-1m")], "GRACE_PERIOD must"),
         (&[("NAMES", "no")], "NAMES must"),
+        (&[("RECOVERY", "on")], "RECOVERY must be `off`, `resume` or `detour`"),
         (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30ms")], "GRACE_PERIOD must"),
