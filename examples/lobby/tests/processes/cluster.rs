@@ -16,16 +16,16 @@ const COOKIE: &str = "the-cookie-of-the-lobby";
 
 pub struct Cluster {
     pub port: u16,
+    pub variables: [Vec<(&'static str, String)>; 3],
     processes: [Option<Process>; 3],
     /// The working directory, which also has the log.
     folder: TempDir,
 }
 
 impl Cluster {
-    /// Starts no process yet.
     pub fn new() -> Self {
         let (port, folder) = (free_address().port(), TempDir::new().unwrap());
-        Self { port, processes: Default::default(), folder }
+        Self { port, variables: Default::default(), processes: Default::default(), folder }
     }
 
     pub fn command(&self) -> Command {
@@ -35,7 +35,6 @@ impl Cluster {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("STARLINGS_")) {
             command.env_remove(name);
         }
-
         command.current_dir(&self.folder).env("STARLINGS_OBSERVER_TOKEN", TOKEN);
         command.stdout(Stdio::null()).stderr(log.unwrap());
         command
@@ -46,6 +45,7 @@ impl Cluster {
         for node in NODES {
             let mut command = self.command();
             local::configure(command.arg("node"), node, self.port, COOKIE);
+            command.envs(self.variables[usize::from(node)].clone());
             self.process(node).get_or_insert_with(|| Process(command.spawn().unwrap()));
         }
         self.wait_until_ready();

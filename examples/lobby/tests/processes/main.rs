@@ -18,8 +18,10 @@ mod client;
 mod cluster;
 mod crowd;
 mod faults;
+mod haproxy;
 mod launcher;
 mod page;
+mod proxy;
 mod requests;
 mod results;
 
