@@ -64,7 +64,8 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} has reported the error {{ $labels.kind }}: try `report problems` in the shell"}
       - alert: StarlingsErrorPersists
-        expr: starlings_errors_active > 0
+        # A session on a detour works, so the warning above is enough for it.
+        expr: starlings_errors_active{kind!="LongDetour"} > 0
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "The error {{ $labels.kind }} persists on {{ $labels.node }}: try `report problems` in the shell"}

@@ -23,6 +23,30 @@ const REDIAL_UNREACHED_MAX: Duration = Duration::from_secs(5 * 60);
 /// a tight loop. A session with a peer that stalls lasts longer, because it ends only after the heartbeat timeout.
 const SESSION_MIN: Duration = Duration::from_secs(1);
 
+const START_NODE: &str = "start that node, or correct its address";
+
+/// A machine on which the node is not running would refuse the dial.
+const CHECK_NETWORK: &str = "check that node's machine, its address, and the network to it";
+
+/// A node that is kept connected, and whose address has refused the latest dial or has not answered it.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct FailedDial {
+    /// The node that was dialled.
+    pub peer: NodeId,
+    /// When the dial began.
+    pub began: Instant,
+}
+
+pub(crate) fn failed_dials<R: Receiver>(hub: &Hub<R>) -> Vec<FailedDial> {
+    let elapsed = hub.clock.now();
+    let origin = Instant::now() - elapsed;
+    let dial =
+        |(peer, began): (&NodeId, _)| FailedDial { peer: peer.clone(), began: origin + began };
+    hub.book(|book| book.failed_dials().map(dial).collect())
+}
+
 /// The delays before a peer that is kept connected is dialled again. They grow with each failed dial, and start over after a
 /// session that has lasted for a second.
 #[must_use]
@@ -48,9 +72,16 @@ pub(crate) async fn keep<R: Receiver>(hub: Arc<Hub<R>>, node: NodeId, backoff: B
             Keep::Meshed if !hub.is_connected(&node) => hub.mesh_dial_permit().await,
             Keep::Asked | Keep::Meshed => None,
         };
+        let began = hub.clock.now();
         let outcome = dial::connect_kept(&hub, &node).await;
         drop(permit);
-        hub.book(|book| book.on_tried(&node));
+
+        let is_unreachable =
+            matches!(outcome, Err(ConnectError::Unreachable { .. } | ConnectError::Timeout(_)));
+        hub.book(|book| {
+            book.on_tried(&node);
+            book.set_failed_dial(&node, is_unreachable.then_some(began));
+        });
         match outcome {
             Ok(()) => {
                 let up = Instant::now();
@@ -105,9 +136,8 @@ impl LastWarning {
     fn new_remedy(&mut self, error: &ConnectError) -> Option<&'static str> {
         let (remedy, why) = match error {
             ConnectError::BadAddress { .. } => ("correct the address", ""),
-            ConnectError::Unreachable { .. } | ConnectError::Timeout(_) => {
-                ("start that node, or correct its address", "")
-            }
+            ConnectError::Unreachable { .. } => (START_NODE, ""),
+            ConnectError::Timeout(_) => (CHECK_NETWORK, ""),
             ConnectError::HandshakeFailed { why, .. } => {
                 ("compare the cookies, names, certificates and versions of both nodes", &**why)
             }
@@ -120,7 +150,9 @@ impl LastWarning {
             | ConnectError::Disconnected(_)
             | _ => return None,
         };
-        let cause = Some((remedy, why.to_owned()));
+        // The dials of a lost machine may alternate between both errors.
+        let kind = if remedy == CHECK_NETWORK { START_NODE } else { remedy };
+        let cause = Some((kind, why.to_owned()));
         (std::mem::replace(&mut self.0, cause.clone()) != cause).then_some(remedy)
     }
 }

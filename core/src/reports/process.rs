@@ -45,6 +45,12 @@ const NODE: &[&str] = &[
     "has_gossip",
     "discarded",
     "memory_limit",
+    "resumptions",
+    "detours",
+    "refused_recoveries",
+    "stalled_lanes",
+    "retained",
+    "relayed",
 ];
 
 /// Holds the last probe task that was spawned on the program's threads.
@@ -87,6 +93,10 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     #[cfg(not(feature = "net"))]
     row.push(false.into());
     row.extend([counts.discarded.into(), memory_limit().into()]);
+    #[cfg(feature = "net")]
+    row.extend(crate::net::reports::recovery_cells(node));
+    #[cfg(not(feature = "net"))]
+    row.resize(NODE.len(), Cell::Count(0));
     row
 }
 

@@ -17,7 +17,7 @@ use starlings_core::inspection::{Cell, Escaped, Query, Report, ReportError};
 use starlings_core::nodes::{NotWorkingKind, held_back};
 use starlings_core::runtime::ordered::OrdMap;
 
-use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
+use self::catalog::Aggregation::{By, Count, Greatest, Labelled, Sum, Topic, Unless};
 use self::catalog::{KINDS, METRICS, Metric};
 use crate::answers::{ASK_TIME_MAX, Answers};
 use crate::health::Health;
@@ -144,6 +144,10 @@ impl Metric {
                 let rows =
                     values.zip(report.column(column)).filter(|(_, is)| **is == Cell::Flag(false));
                 return vec![(None, rows.filter_map(|(value, _)| value).fold(0.0, |a, b| a + b))];
+            }
+            Count => {
+                let present = texts(self.column).filter(|text| !text.is_empty());
+                (self.column, present.map(|text| (text, Some(1.0))).collect())
             }
             By(column) => (column, texts(column).zip(values).collect::<Vec<_>>()),
             Labelled { column, label } => {

@@ -25,6 +25,9 @@ const WHY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Most events that `why` shows from each peer.
 const WHY_LEN: usize = 3;
 
+/// Most rows that `why` reads from each report.
+const WHY_ROWS_MAX: usize = 1000;
+
 /// The columns by which `top` ranks actors, most serious first.
 const RANK_COLUMNS: [&str; 3] = ["busy", "oldest", "rate"];
 
@@ -52,7 +55,7 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
     let mut pids = OrdSet::new();
     for rank_column in RANK_COLUMNS {
         let actors = sample(rank_column).await?;
-        let cell = |row, column| actors.cell(row, column).cloned().unwrap_or(Cell::Empty);
+        let cell = |row, column| cell(&actors, row, column);
         let rows = (0..actors.rows.len()).filter(|row| cell(*row, rank_column) != Cell::Empty);
         let rows = rows.filter(|row| pids.insert(cell(*row, "pid")));
         top.rows.extend(rows.map(|row| columns.map(|column| cell(row, column)).into()));
@@ -70,10 +73,8 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
         let node = session.node.clone();
         let about = about.clone();
         asked.spawn(async move {
-            let rows = tokio::time::timeout(
-                WHY_WAIT_MAX,
-                session_events(&node, &witness, address, &about),
-            );
+            let rows =
+                tokio::time::timeout(WHY_WAIT_MAX, testimony(&node, &witness, address, &about));
             let rows = rows.await.unwrap_or_else(|_| {
                 Err(Failure::new("Timeout", "the node did not answer in time"))
             });
@@ -121,33 +122,146 @@ async fn witnesses(session: &Session, about: &NodeId) -> OrdMap<NodeId, Option<S
     all
 }
 
-/// Returns the witness's latest session events that concern `about`, or all of its latest ones if it is that node.
-async fn session_events(
+/// Returns what a witness knows of its sessions with `about`, or of all its sessions if it is that node.
+async fn testimony(
     node: &Node,
     witness: &NodeId,
     address: Option<String>,
     about: &NodeId,
 ) -> Result<Vec<Vec<Cell>>, Failure> {
     ensure_connected(node, witness, address).await?;
-    let events = node.report(witness, Query::new("events").filter("sessions").limit(1000)).await?;
-    let cell = |row, column| events.cell(row, column).cloned().unwrap_or(Cell::Empty);
-    let is_about = |row| witness == about || cell(row, "about") == about.as_str().into();
-    let rows = (0..events.rows.len())
-        .filter(|row| cell(*row, "topic") == "sessions".into() && is_about(*row));
-    let line = |row| {
-        vec![
-            cell(row, "ago"),
-            witness.as_str().into(),
-            cell(row, "about"),
-            cell(row, "kind"),
-            cell(row, "why"),
-        ]
+    let ask = |query: Query| node.report(witness, query.limit(WHY_ROWS_MAX));
+    let (events, problems, sessions) = tokio::join!(
+        ask(Query::new("events").filter("sessions")),
+        ask(Query::new("problems").filter("CutLink")),
+        ask(Query::new("sessions")),
+    );
+    let (problems, sessions) = (problems.unwrap_or_default(), sessions.unwrap_or_default());
+    let parts = [
+        facts(&events?, "topic", "sessions"),
+        facts(&problems, "kind", "CutLink"),
+        detours(&sessions),
+        resumptions(&sessions),
+    ];
+
+    let is_relevant = |fact: &Fact| witness == about || fact.peer == about.as_str().into();
+    let len_max = if witness == about { 4 * WHY_LEN } else { WHY_LEN };
+    let shown =
+        parts.into_iter().flat_map(|part| part.into_iter().filter(is_relevant).take(len_max));
+    let row = |Fact { ago, peer, kind, why }| vec![ago, witness.as_str().into(), peer, kind, why];
+    Ok(shown.map(row).collect())
+}
+
+/// Something that has happened between a witness and one of its peers.
+struct Fact {
+    ago: Cell,
+    peer: Cell,
+    kind: Cell,
+    why: Cell,
+}
+
+/// Returns the rows of the report `events` or `problems` that have this text in this column.
+fn facts(report: &Report, column: &str, text: &str) -> Vec<Fact> {
+    let rows = (0..report.rows.len()).filter(|row| cell(report, *row, column) == text.into());
+    let fact = |row| Fact {
+        ago: cell(report, row, "ago"),
+        peer: cell(report, row, "about"),
+        kind: cell(report, row, "kind"),
+        why: cell(report, row, "why"),
     };
-    Ok(rows.take(if witness == about { 4 * WHY_LEN } else { WHY_LEN }).map(line).collect())
+    rows.map(fact).collect()
+}
+
+fn detours(sessions: &Report) -> Vec<Fact> {
+    let fact = |row| {
+        let Cell::Text(via) = sessions.cell(row, "via")? else { return None };
+        Some(Fact {
+            ago: cell(sessions, row, "detour_age"),
+            peer: cell(sessions, row, "peer"),
+            kind: "Detour".into(),
+            why: format!("the direct way has failed, so the session leads through {via}").into(),
+        })
+    };
+    (0..sessions.rows.len()).filter_map(fact).collect()
+}
+
+fn resumptions(sessions: &Report) -> Vec<Fact> {
+    let fact = |row| {
+        let Cell::Count(count @ 1..) = sessions.cell(row, "resumptions")? else { return None };
+        Some(Fact {
+            ago: Cell::Empty,
+            peer: cell(sessions, row, "peer"),
+            kind: "Resumed".into(),
+            why: format!("the session has continued on new connections (resumptions: {count})")
+                .into(),
+        })
+    };
+    (0..sessions.rows.len()).filter_map(fact).collect()
+}
+
+/// Returns an empty cell if the report comes from a release that lacks the column.
+fn cell(report: &Report, row: usize, column: &str) -> Cell {
+    report.cell(row, column).cloned().unwrap_or(Cell::Empty)
 }
 
 fn with_columns(columns: &[&str]) -> Report {
     let mut report = Report::default();
     report.columns = columns.iter().map(ToString::to_string).collect();
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use starlings::nodes::Recovery;
+    use starlings::pipe::MemoryNetwork;
+    use starlings::prelude::*;
+
+    use super::*;
+
+    /// Cuts the link between `a@h` and `c@h`, and returns what a shell that is attached to `b@h` says about `c@h`.
+    async fn why_after_a_cut(recovery: Recovery) -> Vec<String> {
+        let network = MemoryNetwork::default();
+        let builder = |name: &str| {
+            let builder = Node::builder(&format!("{name}@h")).cookie("why").without_own_threads();
+            let builder = builder.listen(format!("memory:{name}")).pipe(network.pipe(name));
+            builder.port_mapper(None).recovery(recovery)
+        };
+        let mut nodes = Vec::new();
+        for builder in [builder("b"), builder("a"), builder("c"), builder("shell").hidden()] {
+            nodes.push(builder.start().await.unwrap());
+        }
+        for node in &nodes[1..] {
+            node.connect_to(nodes[0].name()).at("memory:b").await.unwrap();
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        network.part("a", "c");
+        tokio::time::sleep(Duration::from_secs(40)).await;
+
+        let mut shell = Session::start(nodes[3].clone(), true).await.unwrap();
+        shell.attached_to = Some(nodes[0].name().clone());
+        let answer = shell.run("why c@h").await.unwrap().value;
+        let line = |row: &serde_json::Value| {
+            ["node", "about", "kind", "why"].map(|key| row[key].as_str().unwrap_or("")).join(" ")
+        };
+        answer["rows"].as_array().unwrap().iter().map(line).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn why_names_the_middle_node_and_counts_resumptions() {
+        let lines = why_after_a_cut(Recovery::Detour).await;
+        for pair in ["a@h c@h", "c@h a@h"] {
+            let has = |kind: &str, end: &str| {
+                let start = format!("{pair} {kind}");
+                lines.iter().any(|line| line.starts_with(&start) && line.ends_with(end))
+            };
+            assert!(has("Detour", "through b@h") && has("Resumed", ": 1)"), "{lines:#?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn why_names_a_node_that_still_reaches_a_lost_one() {
+        let lines = why_after_a_cut(Recovery::Off).await;
+        let is_cut = |line: &String| line.starts_with("a@h c@h CutLink b@h still reaches c@h");
+        assert!(lines.iter().any(is_cut), "{lines:#?}");
+    }
 }

@@ -15,6 +15,8 @@ pub(super) struct Metric {
 pub(super) enum Aggregation {
     Sum,
     Greatest,
+    /// The number of rows for each distinct text in the metric's column. The column's name is the label.
+    Count,
     /// The sum over the rows in which this column is false.
     Unless(&'static str),
     /// One series for each distinct text in this column. The column's name is the label.
@@ -28,7 +30,7 @@ pub(super) enum Aggregation {
     Topic(&'static str),
 }
 
-use Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
+use Aggregation::{By, Count, Greatest, Labelled, Sum, Topic, Unless};
 
 const BY_KIND: Aggregation = Labelled { column: "kind", label: "kind" };
 const BY_CACHE: Aggregation = Labelled { column: "cache", label: "cache" };
@@ -63,6 +65,14 @@ pub(super) const METRICS: &[Metric] = metrics! {
     "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message in any mailbox has been waiting.";
     "starlings_peers" = "node" "peers" Sum, "Connected nodes that are not hidden.";
     "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions with other nodes that were opened or closed. Closed sessions are counted by reason.";
+    "starlings_session_resumptions_total" = "node" "resumptions" Sum, "Times that a session has continued on new connections, which loses nothing.";
+    "starlings_session_detours_total" = "node" "detours" Sum, "Times that a session has begun to lead through a middle node, because the direct way had failed.";
+    "starlings_session_detour_seconds" = "sessions" "detour_age" Greatest, "How long the oldest of the current detours has lasted.";
+    "starlings_sessions_on_detours" = "sessions" "via" Count, "Sessions that lead through a middle node, which the label via names.";
+    "starlings_session_recoveries_refused_total" = "node" "refused_recoveries" Sum, "Requests to resume a session or to relay a connection that this node has refused.";
+    "starlings_session_stalled_lanes_total" = "node" "stalled_lanes" Sum, "Times that one connection of a session has made no progress.";
+    "starlings_session_retained_bytes" = "node" "retained" Sum, "Memory that holds sent bytes until their peers acknowledge them, so that sessions can be resumed.";
+    "starlings_relayed_connections" = "node" "relayed" Sum, "Connections that this node relays as the middle node of detours.";
     "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Incoming connections that were rejected.";
     "starlings_sent_bytes_total" = "lanes" "sent" By("lane"), "Bytes that were written to other nodes.";
     "starlings_received_bytes_total" = "lanes" "received" By("lane"), "Bytes that were read from other nodes.";

@@ -115,7 +115,7 @@ function failing({ events }) {
 }
 
 /** The kinds of problems about which another tab says more than the list of problems. */
-const PLACES = new Map([['Undelivered', { view: 'durable' }], ['BacklogFull', { view: 'durable', sort: 'waiting' }]]);
+const PLACES = new Map([['LongDetour', { view: 'sessions' }], ['Undelivered', { view: 'durable' }], ['BacklogFull', { view: 'durable', sort: 'waiting' }]]);
 
 /** The findings for one topic of the report `problems`. A new kind needs no change here. */
 const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(problems.filter(row => row.topic === topic), row => `${topic} ${row.kind} ${row.about}`)].map(([id, all]) => {

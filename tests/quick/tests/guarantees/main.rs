@@ -18,6 +18,7 @@ mod peers;
 mod residents;
 mod runner;
 mod saved_state;
+mod sessions;
 mod standby;
 mod tables;
 mod topics;

@@ -1,0 +1,145 @@
+//! Sessions that outlive their connections, and what an operator sees of them.
+
+use starlings::inspection::{Cell, Query};
+use starlings::nodes::Recovery;
+use starlings::prelude::*;
+use starlings::until;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, simulate_races};
+use starlings_testing::World;
+use tokio::time::sleep;
+
+/// Remembers the numbers that it receives.
+#[derive(Debug)]
+struct Recorder(Vec<u32>);
+
+#[actor(name = "sessions.recorder")]
+impl Recorder {
+    fn init() -> Self {
+        Self(Vec::new())
+    }
+
+    #[cast]
+    fn record(&mut self, number: u32) {
+        self.0.push(number);
+    }
+
+    #[call]
+    fn numbers(&self) -> Vec<u32> {
+        self.0.clone()
+    }
+}
+
+/// Injects a fault while casts and a call are in flight, and checks that the program notices nothing.
+async fn assert_unnoticed(from: &Node, to: &Node, fault: impl Fn()) {
+    let mut events = from.node_events();
+    let recorder = from.on(to.name()).spawn::<Recorder>(()).await.unwrap();
+    let down = from.monitor(&recorder);
+
+    (0..50).for_each(|number| recorder.record(number).unwrap());
+    let inject = async {
+        sleep(ms(1)).await;
+        fault();
+    };
+    let (first, ()) = tokio::join!(biased; recorder.numbers().into_future(), inject);
+    (50..100).for_each(|number| recorder.record(number).unwrap());
+
+    assert_eq!(first, Ok((0..50).collect()));
+    assert_eq!(recorder.numbers().await, Ok((0..100).collect()));
+    tokio::select! {
+        biased;
+        down = down => panic!("{down:?}"),
+        event = events.recv() => panic!("{event:?}"),
+        () = sleep(secs(10)) => {}
+    }
+}
+
+async fn session_cell(node: &Node, peer: &Node, column: &str) -> Cell {
+    let sessions = node.report(node.name(), Query::new("sessions")).await.unwrap();
+    let row = sessions.column("peer").position(|name| *name == peer.name().as_str().into());
+    sessions.cell(row.unwrap(), column).unwrap().clone()
+}
+
+fn problem_kinds(node: &Node) -> Vec<&'static str> {
+    node.problems().iter().map(|problem| problem.kind).collect()
+}
+
+async fn with_detours(world: &World) -> [Node; 3] {
+    mesh(world, ["a", "b", "c"], |node| node.spawnable::<Recorder>().recovery(Recovery::Detour))
+        .await
+}
+
+// promise: session.resume
+#[test]
+fn resets_lose_no_message_fire_no_monitor_and_are_no_problem() {
+    simulate_races(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |node| {
+            node.spawnable::<Recorder>().recovery(Recovery::Resume)
+        })
+        .await;
+        for (from, to) in [(&a, &b), (&b, &a)] {
+            assert_unnoticed(from, to, || world.reset(from, to)).await;
+        }
+
+        for (node, peer) in [(&a, &b), (&b, &a)] {
+            assert_eq!(session_cell(node, peer, "resumptions").await, Cell::Count(2));
+            assert_eq!(problem_kinds(node), [""; 0]);
+        }
+    });
+}
+
+#[test]
+fn in_a_world_a_reset_ends_the_session_unless_the_test_asks_for_resuming() {
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |node| node).await;
+        let mut events = a.node_events();
+        world.reset(&a, &b);
+        let event = events.recv().await;
+        assert!(matches!(event, Ok(NodeEvent::Down { .. })), "{event:?}");
+    });
+}
+
+// promise: session.detour
+#[test]
+fn a_cut_link_and_its_repair_lose_no_message_and_fire_no_monitor() {
+    simulate_races(async |world| {
+        let [a, b, c] = with_detours(&world).await;
+        assert_unnoticed(&a, &c, || world.partition(&[&a], &[&c])).await;
+        assert_eq!(session_cell(&c, &a, "via").await, b.name().as_str().into());
+
+        assert_unnoticed(&c, &a, || world.heal()).await;
+        until(DEADLINE, async || session_cell(&a, &c, "via").await == Cell::Empty).await.unwrap();
+    });
+}
+
+// promise: node.silent
+#[test]
+fn a_silent_peer_behind_a_detour_is_down_after_four_to_six_seconds() {
+    simulate(async |world| {
+        let [a, _, c] = with_detours(&world).await;
+        assert_unnoticed(&a, &c, || world.partition(&[&a], &[&c])).await;
+
+        world.power_off(&c);
+        sleep(secs(4)).await;
+        assert!(a.nodes().contains(c.name()));
+        sleep(secs(2)).await;
+        assert!(!a.nodes().contains(c.name()));
+    });
+}
+
+#[test]
+fn a_detour_becomes_a_problem_when_it_lasts() {
+    simulate(async |world| {
+        let [a, b, c] = with_detours(&world).await;
+        world.partition(&[&a], &[&c]);
+        sleep(secs(25)).await;
+        assert_eq!(problem_kinds(&a), [""; 0]);
+
+        sleep(secs(15)).await;
+        for node in [&a, &c] {
+            assert_eq!(problem_kinds(node), ["LongDetour"]);
+            assert!(node.problems()[0].why.ends_with(b.name().as_str()));
+        }
+        assert_eq!(problem_kinds(&b), [""; 0]);
+    });
+}
