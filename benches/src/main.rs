@@ -14,6 +14,7 @@
 mod child;
 mod cost;
 mod databases;
+mod erlang_nodes;
 mod figure;
 mod folder;
 mod harness;

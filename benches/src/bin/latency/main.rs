@@ -1,0 +1,53 @@
+//! Measures the latency of single operations on three nodes in three processes, for Starlings and then for Erlang.
+
+#[path = "../../child.rs"]
+#[expect(dead_code, reason = "the other helpers are for throughput")]
+mod child;
+#[path = "../../erlang_nodes.rs"]
+mod erlang_nodes;
+mod on_erlang;
+mod on_starlings;
+mod samples;
+
+use std::process::Command;
+
+use child::Result;
+use samples::{OPERATIONS, Pace, Samples};
+
+fn main() -> Result<()> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    match &args[..] {
+        [] => compare(),
+        [command, name, contact @ ..] if command == "serve" => {
+            child::run(on_starlings::serve(name.clone(), contact.first().cloned()))
+        }
+        _ => Err("usage: latency".into()),
+    }
+}
+
+fn compare() -> Result<()> {
+    let starlings = child::run(on_starlings::measure())?;
+    let has_erlang = Command::new("erl").arg("-version").output().is_ok();
+    let erlang = if has_erlang {
+        on_erlang::measure()?
+    } else {
+        eprintln!("Erlang is left out, because `erl` is not on the PATH.");
+        Samples::default()
+    };
+
+    println!("Each cell has the median and the 99th percentile, in µs.\n");
+    println!(
+        "| Operation | Starlings, idle | Erlang, idle | Starlings, in a row | Erlang, in a row |"
+    );
+    println!("|---|---|---|---|---|");
+    for operation in OPERATIONS {
+        print!("| `{operation}` |");
+        for pace in Pace::ALL {
+            for subject in [&starlings, &erlang] {
+                print!(" {} |", subject.cell(operation, pace));
+            }
+        }
+        println!();
+    }
+    Ok(())
+}
