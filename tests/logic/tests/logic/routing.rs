@@ -12,6 +12,7 @@ mod evacuation;
 mod exits;
 mod first_calls;
 mod kept;
+mod kept_queue;
 mod moves;
 mod mutual;
 mod on_node;
