@@ -9,6 +9,8 @@
 //! The kind of a database's error is guessed from its text, so it does not decide whether the database was reached. The
 //! observer's probe needs no quorum, and gives up on silent peers after 30 s, since existing StatefulSets start one pod
 //! at a time. A closed connection or an HTTP error is silence, because proxies answer so for a node that is down.
+//!
+//! A node that was ready unless it knew of a fault would let a rollout with a wrong cookie replace every pod.
 
 use std::fmt;
 use std::sync::Arc;

@@ -73,7 +73,7 @@ impl Claim {
     /// nodes decide, and then the nodes' names.
     ///
     /// Against a claim without this option, the usual rules apply: the claim fails with `Taken` if that owner is known, unless you
-    /// add [`take_over`](Self::take_over), and the older claim wins a conflict. Avoid mixing the two kinds for one name: if an
+    /// add [`take_over`](Self::take_over), and the ordinary rule decides a conflict. Avoid mixing the two kinds for one name: if an
     /// ordinary claim is in conflict with an older and a newer one of this kind, all three actors may lose.
     #[doc(alias("last writer wins", "latest wins", "single session", "login"))]
     pub const fn newest_wins(mut self) -> Self {

@@ -6,6 +6,9 @@
 //!
 //! Invariant: silence counts only while the asking node can use the database, so an outage or a restart of the database
 //! removes no entry. That is why the entries are not locks.
+//!
+//! A starting node asks the database, because discovery lists stale addresses and misses other clusters. Cookies and node
+//! names may change, so a database belongs to whichever nodes are alive in it.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};

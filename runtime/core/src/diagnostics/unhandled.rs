@@ -1,4 +1,7 @@
 //! Reports the events for which an actor has no handler, unless the actor may reasonably ignore them.
+//!
+//! The event of a timer or a watch exists only because the program wanted it, so a missing handler is a mistake. Tasks also
+//! run for their effects, so their results may be ignored.
 
 use tracing::field::debug;
 

@@ -1,6 +1,10 @@
 //! Translates between a node's `ActorRef`s and addresses, so that an `ActorRef` in a message can travel as a `Ref`.
 //!
 //! An address has one relay on each node, so ractor code can compare those that it receives.
+//!
+//! It arrives as a relay even on its own node, because drains and passivation do not see messages to `myself`. Only direct
+//! fields are converted: the attribute sees no others, and ractor's own serialization needs its feature `cluster`, which is
+//! not additive.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The ractor actor behind an `ActorRef`. It converts messages for its outbox, and takes the hosted actor's place in ractor's
 //! supervision tree.
+//!
+//! ractor's `stop` can carry the actor's text, but discards the relay's queue without a count. So when the actor exits, the
+//! relay is drained, sends its supervisor the event itself, and unlinks before ractor says "Drained".
 
 use std::any::type_name;
 use std::pin::pin;

@@ -1,6 +1,7 @@
 //! Sends a message with an `RpcReplyPort` as a call, and passes the reply to the port.
 //!
-//! As in ractor, the message is handled whether or not its port is still open.
+//! As in ractor, the message is handled whether or not its port is still open, because programs send ports whose answers
+//! they never read.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //! They do not queue in the mailbox, because the actor must also run them after it has closed its mailbox. Instead, a numbered
 //! [`ReadyMarker`] in the mailbox records when a future has finished, and wakes the actor. Closures share a marker if nothing has
 //! arrived between them, so that chains of closures cannot fill the mailbox with markers.
+//!
+//! The actor finds a closure's place by reading ahead in its mailbox, because recording the position of the last cast would
+//! slow every sender. Each turn runs only the closures that were ready, so that a chain cannot starve the mailbox.
 
 pub(crate) mod look_ahead;
 

@@ -1,6 +1,9 @@
 //! Recognizes a child that a claim with `newest_wins` has replaced.
 //!
 //! The child's own node knows that, and tells the supervisor by the class of the exit reason. See `actor/lifecycle/replaced.rs`.
+//!
+//! A replaced transient child has finished, because its restart would make the newest claim, and so replace its own
+//! replacement. A singleton remains a standby, since finishing would end it on every node.
 
 use super::children::Child;
 use super::rules::Restart;
