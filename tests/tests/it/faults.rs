@@ -59,9 +59,18 @@ fn goes_on(epochs: u32, usual: u32, sent: u64) -> bool {
 /// reconnect after each fault that ends the session. The last epoch has no fault.
 #[test]
 fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing() {
+    drive_through_faults(Pair::over_relay);
+}
+
+#[test]
+fn sessions_that_are_not_resumed_keep_their_order_on_the_same_network() {
+    drive_through_faults(Pair::without_resuming);
+}
+
+fn drive_through_faults(start: fn(u64, u64) -> Pair) {
     let messages = messages(MESSAGES);
     let seed = std::env::var("STARLINGS_FAULTS_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let mut pair = Pair::over_relay(200, seed);
+    let mut pair = start(200, seed);
     let mut random = Random(seed);
     let (mut epoch, mut strikes) = (0, 0);
     while goes_on(epoch, EPOCHS, pair.sent()) {

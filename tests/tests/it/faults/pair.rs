@@ -31,8 +31,17 @@ pub(crate) struct Epochs {
 impl Pair {
     /// Two nodes with this heartbeat, in ms, and a relay with this seed.
     pub(crate) fn over_relay(heartbeat_ms: u64, seed: u64) -> Self {
+        Self::launched_by(&[], heartbeat_ms, seed)
+    }
+
+    /// Like [`Pair::over_relay`], but the end of a connection ends the session.
+    pub(crate) fn without_resuming(heartbeat_ms: u64, seed: u64) -> Self {
+        Self::launched_by(&["env", "STARLINGS_FAULTS_UNRESUMED=1"], heartbeat_ms, seed)
+    }
+
+    fn launched_by(prefix_of_a: &[&str], heartbeat_ms: u64, seed: u64) -> Self {
         let (a, b) = (
-            Process::start("a@localhost", heartbeat_ms),
+            Process::start_at("a@localhost", heartbeat_ms, "127.0.0.1:0", prefix_of_a),
             Process::start("b@localhost", heartbeat_ms),
         );
         let relay = Relay::to(&b.started.address, seed);
