@@ -215,13 +215,13 @@ impl Client {
     }
 }
 
-/// Starts residents until one runs on this node.
+/// Asks the servers to share their shards, and starts residents until one runs on this node.
 async fn local_recorder(node: &Node) -> child::Result<Ref<Recorder>> {
-    sleep(SETTLING_TIME).await;
-    node.spread(KIND).await;
-
     let recorders = node.keyed::<Recorder>(KIND);
     for number in 0..100 {
+        node.spread(KIND).await;
+        sleep(SETTLING_TIME).await;
+
         let id = number.to_string();
         recorders.start(&id, ()).await?;
         if recorders.get(&id).home().await? == *node.name() {
