@@ -20,11 +20,12 @@ impl Node {
         }
     }
 
-    /// Undoes one [`Node::note_replaced`], because the program has decided that the actor keeps running.
+    /// Undoes one [`Node::note_replaced`], because the program has decided that the actor keeps running, or has given it a name again.
     #[doc(hidden)]
     pub fn note_spared(&self, pid: &AnyPid) {
         if let Some(cell) = self.cell_of(pid) {
-            cell.core().lifecycle.lock().extras.replacements -= 1;
+            let extras = &mut cell.core().lifecycle.lock().extras;
+            extras.replacements = extras.replacements.saturating_sub(1);
         }
     }
 }
