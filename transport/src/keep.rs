@@ -37,14 +37,21 @@ pub struct FailedDial {
     pub peer: NodeId,
     /// When the dial began.
     pub began: Instant,
+    /// Whether this node has had a session with it.
+    pub was_connected: bool,
 }
 
 pub(crate) fn failed_dials<R: Receiver>(hub: &Hub<R>) -> Vec<FailedDial> {
     let elapsed = hub.clock.now();
     let origin = Instant::now() - elapsed;
-    let dial =
-        |(peer, began): (&NodeId, _)| FailedDial { peer: peer.clone(), began: origin + began };
-    hub.book(|book| book.failed_dials().map(dial).collect())
+    hub.book(|book| {
+        let dials = book.failed_dials().map(|(peer, began)| FailedDial {
+            peer: peer.clone(),
+            began: origin + began,
+            was_connected: book.was_lost(peer),
+        });
+        dials.collect()
+    })
 }
 
 /// The delays before a peer that is kept connected is dialled again. They grow with each failed dial, and start over after a

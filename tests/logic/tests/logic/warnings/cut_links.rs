@@ -31,6 +31,22 @@ fn both_ends_of_a_cut_link_name_a_node_that_reaches_the_other_and_advise_detours
     });
 }
 
+#[test]
+fn nodes_that_a_firewall_has_always_kept_apart_report_no_problem() {
+    simulate(async |world| {
+        let [hub, a] = mesh(&world, ["hub", "a"], |node| node).await;
+        let warnings = Warnings::listen();
+        let behind_firewall = async |builder: starlings::NodeBuilder| builder.start().await;
+        let [b] = world.start(["b"], behind_firewall).await.unwrap();
+        world.partition(&[&a], &[&b]);
+        sleep(secs(60)).await;
+
+        assert_eq!(hub.nodes().len(), 2);
+        assert!(!warnings.containing("reached_by=hub@test").is_empty());
+        assert_eq!([cut_links(&a), cut_links(&b)], [[""; 0]; 2]);
+    });
+}
+
 /// Sequence: the nodes reconnect one by one, each after its own backoff, so some reach a peer that others have not dialled again.
 #[test]
 fn a_partition_that_heals_and_a_peer_that_restarts_are_no_cut_links() {
