@@ -145,6 +145,8 @@ fn a_stop_ends_an_earlier_start_on_the_other_side_of_a_partition() {
         wait(30).await;
 
         matches(&web).stop(&id(10)).await?;
+        // The clocks order a stop and a start, and all of the following may take no virtual time.
+        wait(1).await;
         start_all(&a, 0..11).await?;
         for number in 0..10 {
             assert!(!matches(&web).stop(&id(number)).await?);
