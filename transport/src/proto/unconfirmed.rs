@@ -1,6 +1,6 @@
 //! Counts the casts of one lane that the peer has not acknowledged.
 //!
-//! Nothing is sent again. The count only tells the operator how many casts may have been lost when a session ends.
+//! Nothing is sent again in a later session. The count only tells the operator how many casts may have been lost when a session ends.
 //!
 //! Invariant: the count is at least the number of accepted casts that were not delivered, and is 0 once the peer has
 //! acknowledged all frames.

@@ -1,4 +1,4 @@
-//! Learns of the exit of a relay's pid. A relay cannot be revived, so it outlasts a reset of the connection.
+//! Learns of the exit of a relay's pid. A relay cannot be revived, so it outlasts a session that ends and is replaced.
 //!
 //! The exception is a child of `spawn_linked` on another node. It is linked to its watch, so it exits when the session is lost.
 
