@@ -2,9 +2,9 @@
 
 use tracing::field::display;
 
+use crate::actor::activity::Activity;
 use crate::actor::cell::AnyCell;
 use crate::actor::lifecycle::Core;
-use crate::diagnostics::activity::Activity;
 use crate::diagnostics::journal::{Details, Topic, format_truncated};
 use crate::diagnostics::log_limit::LogRate;
 use crate::escaped::Escaped;

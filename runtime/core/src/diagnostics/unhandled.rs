@@ -5,9 +5,9 @@
 
 use tracing::field::debug;
 
+use crate::actor::activity::Activity;
 use crate::actor::events::{Concern, Info};
 use crate::actor::tasks::TaskDone;
-use crate::diagnostics::activity::Activity;
 use crate::diagnostics::log_limit::LogRate;
 use crate::diagnostics::problems::Problem;
 use crate::node::Node;

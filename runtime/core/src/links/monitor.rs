@@ -9,11 +9,11 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::actor::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::actor::cell::AnyCell;
 use crate::actor::events::{Down, Info};
 use crate::actor::lifecycle::Core;
 use crate::call::reply::RemoteCall;
-use crate::diagnostics::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::error::CallError;
 use crate::mailbox::{Fill, Verdict};
 use crate::node::Node;

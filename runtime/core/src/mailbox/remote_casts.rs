@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use super::AnyMailbox;
-use crate::diagnostics::activity::Activity;
+use crate::actor::activity::Activity;
 use crate::drain::following::WorkToken;
 use crate::remote::peer::Peer;
 

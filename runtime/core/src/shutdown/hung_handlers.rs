@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::LOG_TARGET;
 use super::drain::is_keyed;
+use crate::actor::activity::Activity;
 use crate::actor::cell::AnyCell;
 use crate::actor::exit_notices::report_drained;
 use crate::actor::lifecycle::{Core, Stage};
-use crate::diagnostics::activity::Activity;
 use crate::drain::quiescence::{Members, type_names};
 use crate::node::Node;
 use crate::ordered::OrdMap;

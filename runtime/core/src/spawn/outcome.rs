@@ -367,11 +367,8 @@ mod tests {
     #[test]
     fn the_task_of_an_actor_without_state_fits_into_five_cache_lines() {
         fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
-            size_of::<
-                crate::scheduling::running::AsActor<
-                    crate::diagnostics::awaiting::Observed<Empty, F>,
-                >,
-            >()
+            size_of::<crate::scheduling::running::AsActor<crate::actor::awaiting::Observed<Empty, F>>>(
+            )
         }
         let bytes = size_of_output(ActorTask::<Empty>::live);
         assert!(bytes <= 5 * 64, "{bytes}");

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::waits::{Caller, WAIT_MIN, WaitKey};
 use super::wheel::WheelKey;
 use super::{Timer, TimerAction, TimerKey, Timers, saturating_add};
-use crate::diagnostics::awaiting::{Note, Wait};
+use crate::actor::awaiting::{Note, Wait};
 use crate::node::Node;
 use crate::node::per_thread::ThreadIndex;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Instances, LocalNames, NodeAddress};
+use crate::actor::activity::Activity;
 use crate::codec;
-use crate::diagnostics::activity::Activity;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;

@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Common;
+use crate::actor::activity::Activity;
 use crate::actor::cell::ActorRecord;
 use crate::actor::events::Info;
 use crate::actor::lifecycle::Core;
 use crate::actor::tasks::StreamMarker;
 use crate::actor::timers::ActorTimers;
 use crate::call::CALL_TIMEOUT_DEFAULT;
-use crate::diagnostics::activity::Activity;
 use crate::diagnostics::problems::Problem;
 use crate::drain::quiescence::Scope;
 use crate::drain::{CheckDrained, DeferredReplies, DrainMarker, recheck_until_exit};

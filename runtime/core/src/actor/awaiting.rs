@@ -17,9 +17,9 @@ use parking_lot::Mutex;
 use pin_project_lite::pin_project;
 
 use crate::actor::Actor;
+use crate::actor::activity::Activity;
 use crate::actor::cell::{ActorCell, AnyCell};
 use crate::call::tracking::CalledMethod;
-use crate::diagnostics::activity::Activity;
 use crate::diagnostics::deadlocks;
 use crate::node::Node;
 use crate::node::timers::DeadlineKey;
@@ -257,7 +257,7 @@ impl Wait {
     }
 
     /// Returns the number of checks for deadlocks from the first that has seen this wait to the given one.
-    pub(super) fn age_at(&self, check: u32) -> u32 {
+    pub(crate) fn age_at(&self, check: u32) -> u32 {
         match self.first_check.compare_exchange(0, check, Relaxed, Relaxed) {
             Ok(_) => 0,
             Err(first) => check.saturating_sub(first),
@@ -265,14 +265,14 @@ impl Wait {
     }
 
     /// Whether the check before the given one has seen this wait, and the future was polled since.
-    pub(super) fn take_was_polled(&self, check: u32) -> bool {
+    pub(crate) fn take_was_polled(&self, check: u32) -> bool {
         let was_seen = self.last_check.swap(check, Relaxed) + 1 == check;
         let was_polled = self.was_polled.swap(false, Relaxed);
         was_seen && was_polled
     }
 
     /// Returns `true` the first time.
-    pub(super) fn note_reported(&self) -> bool {
+    pub(crate) fn note_reported(&self) -> bool {
         !self.is_reported.swap(true, Relaxed)
     }
 

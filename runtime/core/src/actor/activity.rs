@@ -1,7 +1,8 @@
 //! What an actor is doing: the method that it is in, since when, and its waits for other actors.
 //!
-//! Only the actor's own task writes these facts, and reports read them. A message costs one store and one comparison,
-//! unless it is [sampled](crate::diagnostics::timings).
+//! Only the actor's own task writes which handler runs. The drain, the shutdown and the routers decide by that, so it must
+//! be recorded for every message, and only the [timings](crate::diagnostics::timings) are sampled. A message that is not
+//! sampled costs one store and one comparison.
 
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::diagnostics::awaiting::Wait;
+use crate::actor::awaiting::Wait;
 use crate::diagnostics::timings::{GOLDEN_STEP, Handles, MethodTimings, Sample, TypeTimings};
 use crate::lazy::Outlined;
 use crate::proto::splitmix::splitmix64;
@@ -45,7 +46,7 @@ struct Details {
     drawn_for_tick: Option<u32>,
     /// Some may have ended.
     waits: Vec<Weak<Wait>>,
-    /// Whether the actor is listed for the next check for [deadlocks](super::deadlocks).
+    /// Whether the actor is listed for the next check for [deadlocks](crate::diagnostics::deadlocks).
     is_listed: bool,
     /// Whether a stop has found replies that the actor owes.
     owes_replies: bool,
@@ -220,7 +221,7 @@ impl Activity {
     }
 }
 
-/// Methods that callers and reports use.
+/// Methods that callers, stops and reports use.
 impl Activity {
     pub(crate) fn methods(&self) -> &[MethodTimings] {
         &self.methods
@@ -230,7 +231,7 @@ impl Activity {
         self.methods.first().is_some_and(|method| method.is_built_in)
     }
 
-    pub(super) fn is_durable(&self) -> bool {
+    pub(crate) fn is_durable(&self) -> bool {
         self.methods.first().is_some_and(|method| method.is_durable)
     }
 
@@ -256,18 +257,18 @@ impl Activity {
     }
 
     /// Whether the actor is in `init`.
-    pub(super) fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.handler.load(Relaxed) == INIT
     }
 
     /// Records that the actor is part of a deadlock, if that may make its start fail.
-    pub(super) fn note_cycle(&self, waits: &str) {
+    pub(crate) fn note_cycle(&self, waits: &str) {
         if self.is_starting() {
             self.details.lock().get_or_insert_default().start_cycle = Some(waits.into());
         }
     }
 
-    pub(super) fn take_start_cycle(&self) -> Option<Box<str>> {
+    pub(crate) fn take_start_cycle(&self) -> Option<Box<str>> {
         self.details.lock().as_mut()?.start_cycle.take()
     }
 
@@ -319,7 +320,7 @@ impl Activity {
     }
 
     /// Returns all of the actor's waits. Its next wait lists the actor again.
-    pub(super) fn unlist(&self) -> Vec<Arc<Wait>> {
+    pub(crate) fn unlist(&self) -> Vec<Arc<Wait>> {
         let mut details = self.details.lock();
         let Some(details) = details.as_mut() else { return Vec::new() };
         details.is_listed = false;
