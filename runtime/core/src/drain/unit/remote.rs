@@ -6,7 +6,6 @@
 //! each other work unseen, so a unit that stops asks again until the counts stay the same.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use tokio::sync::oneshot;
 
@@ -101,7 +100,7 @@ impl Node {
 
             let answers = node.ask_remote_members(&list(), is_stopping);
             let count = accepted.wrapping_add(sum_of(answers).await);
-            if is_stopping && peer.is_leaving.load(Ordering::Acquire) {
+            if is_stopping && peer.lifecycle.is_draining() {
                 node.leave_groups(&list()).await;
             }
             peer.flush_lanes(&node).await;

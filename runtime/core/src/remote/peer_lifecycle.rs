@@ -1,0 +1,70 @@
+//! What an incarnation of a node has announced about its start and its shutdown.
+//!
+//! The facts are separate, and not the states of one enum, because their notices use different lanes and can overtake each
+//! other. The ingress writes those of another node. The local node writes its own start, drain and checkpoint here too.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+
+#[derive(Default)]
+pub(crate) struct PeerLifecycle {
+    is_starting: AtomicBool,
+    is_draining: AtomicBool,
+    /// Whether the node has announced that it is about to refuse calls.
+    is_refusing: AtomicBool,
+    /// Whether the node has announced its shutdown, with or without a drain.
+    is_shutting_down: AtomicBool,
+    is_stopping_actors: AtomicBool,
+    checkpoint: AtomicU64,
+}
+
+impl PeerLifecycle {
+    /// Whether the node has announced that it is starting, but not yet that it serves.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.is_starting.load(SeqCst)
+    }
+
+    /// Whether the node has begun a drain. `Node::is_leaving` also covers a shutdown without one.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining.load(SeqCst)
+    }
+
+    /// Whether the node is known to shut down. Its notice may arrive after the first exits, which use other lanes.
+    pub(crate) fn has_announced_shutdown(&self) -> bool {
+        self.is_shutting_down.load(SeqCst) || self.is_draining()
+    }
+
+    /// Whether the node has announced its shutdown, but not yet that its actors have stopped.
+    pub(crate) fn is_stopping_actors(&self) -> bool {
+        self.is_stopping_actors.load(SeqCst)
+    }
+
+    /// The number of the latest checkpoint that the node's drain has reached, or 0.
+    pub(crate) fn checkpoint(&self) -> u64 {
+        self.checkpoint.load(SeqCst)
+    }
+
+    /// Records whether the node is starting, and returns the previous value.
+    pub(crate) fn set_starting(&self, is_starting: bool) -> bool {
+        self.is_starting.swap(is_starting, SeqCst)
+    }
+
+    /// Returns `true` the first time.
+    pub(crate) fn note_draining(&self) -> bool {
+        !self.is_draining.swap(true, SeqCst)
+    }
+
+    /// Returns `true` the first time.
+    pub(crate) fn note_refusing(&self) -> bool {
+        !self.is_refusing.swap(true, SeqCst)
+    }
+
+    pub(crate) fn note_stopping(&self, has_actors: bool) {
+        self.is_shutting_down.store(true, SeqCst);
+        self.is_stopping_actors.store(has_actors, SeqCst);
+    }
+
+    /// Returns whether the checkpoint is later than all earlier ones.
+    pub(crate) fn note_checkpoint(&self, number: u64) -> bool {
+        self.checkpoint.fetch_max(number, SeqCst) < number
+    }
+}
