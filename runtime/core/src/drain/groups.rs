@@ -16,7 +16,7 @@ use crate::node::Node;
 use crate::node::progress::Phase;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
-use crate::remote::wire::Header;
+use crate::remote::wire::Checkpoint;
 
 /// How long the node waits for its peers to learn which names and groups it has given up. 1 s is enough, because peers
 /// acknowledge within 200 ms.
@@ -25,9 +25,6 @@ const KNOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long the node waits for calls from callers that have just looked up a pid. 100 ms covers a few time slices on a
 /// busy machine.
 pub(crate) const LINGER: Duration = Duration::from_millis(100);
-
-/// The number of the checkpoint at which a node's children on other nodes leave their groups. No node waits for it.
-pub(crate) const ABOUT_TO_REFUSE: u64 = 0;
 
 impl Node {
     /// Takes local actors out of the groups in which other members stay. Returns whether any has left a group.
@@ -100,7 +97,7 @@ impl Node {
         }
     }
 
-    /// Called when a peer has reached [`ABOUT_TO_REFUSE`].
+    /// Called when a peer has reached [`Checkpoint::AboutToRefuse`].
     pub(crate) fn withdraw_children_of(&self, peer: &Peer) {
         self.withdraw_from_groups(&self.bonded_children_of(peer));
     }
@@ -118,6 +115,6 @@ impl Node {
 impl Peer {
     /// Tells the peer that this node's children there must leave their groups.
     pub(crate) fn announce_refusal(self: &Arc<Self>) {
-        self.send_notice(LaneKey::RETURNS, &Header::Checkpoint { number: ABOUT_TO_REFUSE });
+        self.send_notice(LaneKey::RETURNS, &Checkpoint::AboutToRefuse.header());
     }
 }

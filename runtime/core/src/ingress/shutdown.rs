@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::SessionIngress;
-use crate::remote::wire::CallRef;
+use crate::remote::wire::{CallRef, Checkpoint};
 
 impl SessionIngress {
     /// The peer has begun to drain or to stop its actors.
@@ -18,7 +18,7 @@ impl SessionIngress {
 
     /// The peer has finished a step of its drain, for which this node waits if it drains too.
     pub(super) fn on_checkpoint(&self, number: u64) {
-        self.node.on_checkpoint(&self.peer, number);
+        self.node.on_checkpoint(&self.peer, Checkpoint::decode(number));
     }
 
     /// Replies once the work that the peer's earlier casts have caused is done.

@@ -21,14 +21,14 @@ use super::watch::{end_with_pid, signal_until_gone};
 use super::{courier, roster};
 use crate::diagnostics::log_limit::LogRate;
 use crate::diagnostics::problems::Problem;
-use crate::drain::FROM_OWNING_REF;
 use crate::links::signal::Signal;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 use crate::reason::{ExitClass, ExitReason};
+use crate::remote::wire::DrainRequest;
 use crate::scheduling::first::first;
 
-const DRAIN: Signal = Signal::Drain { reason: FROM_OWNING_REF };
+const DRAIN: Signal = Signal::Drain(DrainRequest::FromOwningRef);
 
 pub(super) struct Inlet<M: Protocol> {
     pub(super) relay: Relay<M>,

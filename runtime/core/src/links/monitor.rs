@@ -25,6 +25,7 @@ use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::delivery::EncodedMessage;
+use crate::remote::wire::DrainRequest;
 use crate::spawn::Options;
 
 /// A future that resolves when the monitored actor exits or its node is lost. Dropping it cancels the monitor.
@@ -193,7 +194,7 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
         0
     }
 
-    fn drain(&self, _: ExitReason) {}
+    fn drain(&self, _: DrainRequest) {}
 
     fn fill(&self) -> Fill {
         Fill {

@@ -3,7 +3,7 @@
 use crate::actor::events::MonitorRef;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
-use crate::remote::wire::Header;
+use crate::remote::wire::{DrainRequest, Header};
 
 /// A signal to one actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,9 +30,7 @@ pub(crate) enum Signal {
         reason: ExitReason,
     },
     /// Stop after the queued messages.
-    Drain {
-        reason: ExitReason,
-    },
+    Drain(DrainRequest),
     Kill,
     Monitor {
         watcher: AnyPid,
@@ -68,7 +66,7 @@ impl Signal {
                 Header::Exit { from: from.serial(), to, reason, linked }
             }
             Self::Stop { reason } => Header::Stop { to, reason },
-            Self::Drain { reason } => Header::Drain { to, reason },
+            Self::Drain(request) => request.header(to),
             Self::Kill => Header::Kill { to },
             Self::Monitor { watcher, monitor } => {
                 Header::Monitor { watcher: watcher.serial(), monitor, to }
@@ -90,7 +88,7 @@ impl Signal {
             | Self::Monitor { .. }
             | Self::Exit { linked: false, .. }
             | Self::Stop { .. }
-            | Self::Drain { .. }
+            | Self::Drain(_)
             | Self::Kill => true,
             Self::Unlink { .. }
             | Self::UnlinkAck { .. }
@@ -122,7 +120,7 @@ impl Signal {
             Self::UnlinkAck { .. }
             | Self::Exit { .. }
             | Self::Stop { .. }
-            | Self::Drain { .. }
+            | Self::Drain(_)
             | Self::Kill
             | Self::Demonitor { .. }
             | Self::Down { .. } => None,

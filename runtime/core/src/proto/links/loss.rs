@@ -109,7 +109,7 @@ impl Bonds {
             Signal::UnlinkAck { .. }
             | Signal::Exit { .. }
             | Signal::Stop { .. }
-            | Signal::Drain { .. }
+            | Signal::Drain(_)
             | Signal::Kill
             | Signal::Demonitor { .. }
             | Signal::Down { .. } => None,
