@@ -149,8 +149,12 @@ pub(super) async fn on_call<A: Durable>(
 
 /// Returns `false` if the mailbox refuses the message that ends a batch, or might drop it.
 fn end_batch_later<A: Durable>(instance: &Instance, cx: &Cx<A>) -> bool {
-    matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait)
-        && cx.pid().cast(resume_message::<A>(cx.node(), &instance.key)).is_ok()
+    match A::OVERFLOW {
+        Overflow::Refuse | Overflow::Wait => {
+            cx.pid().cast(resume_message::<A>(cx.node(), &instance.key)).is_ok()
+        }
+        Overflow::DropOldest | Overflow::DropNewest => false,
+    }
 }
 
 /// Answers the idempotent calls that wait for a lookup.

@@ -9,7 +9,6 @@ use crate::actor::context::Cx;
 use crate::actor::{Actor, Outcome, Result};
 use crate::call::reply::{Encode, Reply};
 use crate::call::stream::ItemStream;
-use crate::mailbox::Overflow;
 
 /// The wire name of an interface, or the empty string if it has none.
 pub trait Named {
@@ -101,7 +100,7 @@ pub trait Answers: Actor {
         reply: Reply<R>,
     ) {
         let value = handler(self, cx);
-        if Self::OVERFLOW == Overflow::DropOldest {
+        if const { Self::OVERFLOW.evicts() } {
             cx.before_answer();
         }
         reply.send(value);

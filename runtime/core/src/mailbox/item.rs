@@ -55,6 +55,35 @@ pub(crate) struct Baggage {
     pub(crate) token: Option<WorkToken>,
 }
 
+impl Overflow {
+    /// Whether a full mailbox refuses a message, so that it never drops one.
+    #[inline]
+    pub(crate) const fn refuses(self) -> bool {
+        match self {
+            Self::Refuse | Self::Wait => true,
+            Self::DropOldest | Self::DropNewest => false,
+        }
+    }
+
+    /// Whether a refused call from this node waits for room.
+    #[inline]
+    pub(crate) const fn lets_calls_wait(self) -> bool {
+        match self {
+            Self::Wait => true,
+            Self::Refuse | Self::DropOldest | Self::DropNewest => false,
+        }
+    }
+
+    /// Whether a new message can push a queued one out.
+    #[inline]
+    pub(crate) const fn evicts(self) -> bool {
+        match self {
+            Self::DropOldest => true,
+            Self::Refuse | Self::Wait | Self::DropNewest => false,
+        }
+    }
+}
+
 impl<M> Item<M> {
     pub(crate) fn new(message: M, baggage: Option<Box<Baggage>>) -> Self {
         match baggage {

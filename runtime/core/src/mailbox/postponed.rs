@@ -77,20 +77,22 @@ impl Postponed {
     pub(crate) fn postpone(&mut self, cell: &dyn ActorRecord, method: usize, message: AnyItem) {
         let mailbox = cell.mailbox();
         let overflow = cell.actor_type().overflow;
-        if overflow == Overflow::DropNewest && self.is_full(mailbox) {
-            return drop_item(cell, message);
-        }
-        while overflow == Overflow::DropOldest
-            && self.is_full(mailbox)
-            && let Some(oldest) = self.take_oldest()
-        {
-            drop_item(cell, oldest);
+        match overflow {
+            Overflow::DropNewest if self.is_full(mailbox) => return drop_item(cell, message),
+            Overflow::DropOldest => {
+                while self.is_full(mailbox)
+                    && let Some(oldest) = self.take_oldest()
+                {
+                    drop_item(cell, oldest);
+                }
+            }
+            Overflow::Refuse | Overflow::Wait | Overflow::DropNewest => {}
         }
 
         self.push(method, message, mailbox.batch_bytes_each());
         mailbox.note_postponed(self.len);
 
-        if matches!(overflow, Overflow::Refuse | Overflow::Wait) && self.is_full(mailbox) {
+        if overflow.refuses() && self.is_full(mailbox) {
             self.has_shut_methods = true;
             mailbox.shut_method(method);
         }

@@ -94,7 +94,7 @@ impl AnyMailbox {
     /// arrives before, it would otherwise evict a message that the actor is ready to handle.
     #[inline]
     pub(crate) fn protect_queued(&self) {
-        if self.overflow != Overflow::DropOldest {
+        if !self.overflow.evicts() {
             return;
         }
 
