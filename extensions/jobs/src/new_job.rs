@@ -310,7 +310,10 @@ impl NewJob {
             return Err(JobError::BadSetting("`timeout` and `max_failures` must not be zero"));
         }
         let args = self.args.clone().map_err(|it| JobError::of_arguments(it, ARGS_BYTES_MAX))?;
-        let args = Payload { form: self.period.unwrap_or(args.form), ..args };
+        let args = match self.period {
+            Some(period) => Payload::of_periodic_reminder(args.bytes, period),
+            None => args,
+        };
         let first_run = schedule.as_ref().map(|it| it.next_after(self.created_at)).transpose()?;
         let due = first_run.or(self.due);
         let status = Status {

@@ -79,8 +79,7 @@ pub struct Reminder {
     missed: u64,
 }
 
-/// The arguments of a reminder's job. They are stored. The [form](Payload::form) of their payload is the period of a periodic
-/// reminder in microseconds, and otherwise 0.
+/// The arguments of a reminder's job. They are stored. The period is [beside them](Payload::reminder_period).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Delivery {
     /// Empty for a singleton.
@@ -296,7 +295,7 @@ where
         Ok(decoded) => decoded,
         Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
     };
-    let (first, period) = (delivery.reminder.due, args.form);
+    let (first, period) = (delivery.reminder.due, args.reminder_period());
     let due = match if period == 0 { Ok(first) } else { due_in_store(node, job.id()).await } {
         Ok(due) => due,
         Err(outcome) => return outcome,

@@ -46,7 +46,7 @@ pub struct AttemptId {
 /// An encoded value of the program.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Payload {
-    /// A tag for the encoding and the type.
+    /// A tag for the encoding and the type. The arguments of a reminder have its period here instead.
     pub form: u64,
     /// The encoding.
     pub bytes: Bytes,
@@ -215,6 +215,18 @@ pub(crate) fn truncated(error: &dyn fmt::Display) -> String {
     let mut text = error.to_string();
     text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
     text
+}
+
+/// A reminder's arguments always have the same encoding, so their `form` is free to store the period.
+impl Payload {
+    pub(crate) const fn of_periodic_reminder(bytes: Bytes, period: Micros) -> Self {
+        Self { form: period, bytes }
+    }
+
+    /// The period of the reminder whose arguments these are, or 0 if it is delivered only once.
+    pub(crate) const fn reminder_period(&self) -> Micros {
+        self.form
+    }
 }
 
 impl From<(Vec<u8>, u64)> for Payload {

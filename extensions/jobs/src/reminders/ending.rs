@@ -87,7 +87,7 @@ impl Attempt {
             occurrence_at(delivery.reminder.due, self.period, now).saturating_add(self.period);
         delivery.reminder.due = delivery.reminder.due.saturating_add(self.period);
 
-        let args = (encode(&delivery), self.period).into();
+        let args = Payload::of_periodic_reminder(encode(&delivery).into(), self.period);
         let Delivery { kind, key, reminder } = delivery;
         let options = Options {
             key: Some(Key::Reminder { kind, key, name: reminder.name }),

@@ -81,6 +81,7 @@ pub(crate) async fn check(store: &dyn QueueStore, job: JobId, due: Micros) -> Ch
 /// Reads the beginning of a [`Delivery`](super::Delivery). A reminder whose handler has failed goes to the end of the line.
 pub(crate) fn place_of(args: &Payload, failures: u32, time: Micros) -> Option<Place> {
     let (kind, key, _name, first): (String, String, String, Micros) = decode(&args.bytes).ok()?;
-    let due = if failures > 0 { time } else { occurrence_at(first, args.form, time) };
-    Some(Place { actor: (kind, key).into(), due, first, period: args.form })
+    let period = args.reminder_period();
+    let due = if failures > 0 { time } else { occurrence_at(first, period, time) };
+    Some(Place { actor: (kind, key).into(), due, first, period })
 }
