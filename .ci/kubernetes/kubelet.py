@@ -110,6 +110,7 @@ class Pod:
 
     def variables(self):
         values = dict(PATH="/image:/usr/bin", HTTP="0.0.0.0:8080", KUBERNETES_SERVICE_HOST=SERVER, KUBERNETES_SERVICE_PORT=6443)
+        values["HOSTNAME"] = self.name
         for variable in self.container.get("env", []):
             source = variable.get("valueFrom", {})
             if field := source.get("fieldRef"):

@@ -51,9 +51,7 @@ spec:
             - {name: http, containerPort: 8080}
           env:
             - {name: HTTP, value: "0.0.0.0:8080"}
-            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: STARLINGS_NODE, value: "lobby@$(POD)"}
             - {name: STARLINGS_ADVERTISE, value: "$(POD_IP):4040"}
             - {name: STARLINGS_DISCOVER, value: "dns:lobby:4040"}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}

@@ -45,9 +45,7 @@ spec:
             - {name: observer, containerPort: 9911}
             - {name: http, containerPort: 8080}
           env:
-            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            - {name: STARLINGS_NODE, value: "shop@$(POD)"}
             - {name: STARLINGS_ADVERTISE, value: "$(POD_IP):4040"}
             - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
             - {name: STARLINGS_STORE, valueFrom: {secretKeyRef: {name: shop, key: store}}}

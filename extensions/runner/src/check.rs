@@ -53,7 +53,7 @@ fn check_network(settings: &mut Settings) {
 fn check_observer(settings: &mut Settings) {
     let Some(address) = settings.value("OBSERVER") else { return };
     if address.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
-        settings.refuse("OBSERVER must be a host and a port, such as 127.0.0.1:9911, or :9911 for all interfaces");
+        settings.refuse("OBSERVER must be a host and a port, such as 127.0.0.1:9911, :9911 for all IPv4 addresses, or [::]:9911 for IPv6 too");
     }
 
     let is_valid = |token: &str| {

@@ -33,10 +33,9 @@ impl Settings {
         if self.must_listen() && !self.has_cookie() {
             self.refuse("COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens");
         }
-        if self.value("NODE").map_or_else(|| self.must_listen(), is_bad_name) {
-            self.refuse("NODE must give each node that listens a name of its own, such as shop@h1");
-        }
+    }
 
+    pub(super) fn check_advertised(&mut self) {
         let is_wildcard = self.value("LISTEN").is_none_or(|address| {
             address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified())
         });
@@ -67,9 +66,9 @@ impl Settings {
             self.refuse("TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database");
         }
 
-        let tables = self.value(if has_database { "TABLES" } else { "STORE" });
+        let tables = self.place_of_tables();
         let voter_count = self.list("VOTERS").count();
-        if voter_count == 0 && self.has_peers() && tables.map_or(!has_database, is_folder) {
+        if voter_count == 0 && self.has_peers() && self.needs_folder() {
             self.refuse("VOTERS must list the voters if the data is in a folder, or each node would keep different data; a single node lists itself");
         } else if voter_count > 0 && has_database && tables.is_none() {
             self.refuse(
@@ -84,8 +83,11 @@ impl Settings {
     pub(super) fn check_voters(&mut self) {
         let voters: Vec<_> = self.list("VOTERS").map(str::to_owned).collect();
         let distinct: OrdSet<_> = voters.iter().map(|voter| voter.to_ascii_lowercase()).collect();
-        if voters.iter().any(|voter| is_bad_name(voter)) || distinct.len() < voters.len() {
-            self.refuse("VOTERS must list each node once, by a name such as shop@h1");
+        let rule = "VOTERS must list each node once, by a name such as shop@h1";
+        if let Some(cause) = voters.iter().find_map(|voter| voter.parse::<NodeId>().err()) {
+            self.refuse(format_args!("{rule}: {cause}"));
+        } else if distinct.len() < voters.len() {
+            self.refuse(rule);
         }
         if ![0, 1, 3, 5, 7].contains(&voters.len()) {
             self.refuse(
@@ -114,6 +116,15 @@ impl Settings {
         } else if self.has("COPY_TO") && !self.has("TABLES") {
             self.refuse("COPY_TO is set, but this node has no tables to copy: unset it if the move is complete");
         }
+    }
+
+    fn place_of_tables(&self) -> Option<&str> {
+        self.value(if self.database().is_some() { "TABLES" } else { "STORE" })
+    }
+
+    /// Whether the tables are in a folder. A missing store counts as one.
+    pub(super) fn needs_folder(&self) -> bool {
+        self.place_of_tables().map_or(self.database().is_none(), is_folder)
     }
 
     fn has_tls(&self) -> bool {
@@ -158,8 +169,4 @@ pub(crate) fn check_location(url: &str) -> Result<(), &'static str> {
         }
     }
     Ok(())
-}
-
-fn is_bad_name(name: &str) -> bool {
-    name.parse::<NodeId>().is_err()
 }

@@ -180,10 +180,61 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
     voter_with(&[("NODE", "shop@h4")]).unwrap();
 }
 
+/// Parses the settings of a member of a cluster that has no node name, with further variables.
+fn unnamed(service: &str, further: &[(&str, &str)]) -> Result<Settings, SettingsError> {
+    let member = [
+        ("STARLINGS_COOKIE", "x"),
+        ("STARLINGS_LISTEN", ":4040"),
+        ("STARLINGS_DISCOVER", "dns:shop:4040"),
+    ];
+    Settings::parse(service, [&member, further].concat())
+}
+
+#[test]
+#[cfg(unix)]
+fn a_node_without_a_folder_or_voters_is_named_after_its_host() {
+    // As Docker, ECS, Fly.io and Kubernetes form them.
+    let hosts =
+        ["3f4e9c0a71b2", "ip-10-0-1-23.ec2.internal", "148e21ea7d9e89", "shop-7d9f8b6c5-x2x9k"];
+    for (host, store) in hosts.into_iter().zip(["memory", URL].into_iter().cycle()) {
+        let variables = [("HOSTNAME", &*format!(" {host}\n")), ("STARLINGS_STORE", store)];
+        let settings = unnamed("shop", &variables).unwrap().to_string();
+        assert!(settings.contains(&format!("NODE=shop@{host} ")), "{settings}");
+    }
+
+    let of_system = unnamed("shop", &[("STARLINGS_STORE", URL)]);
+    for unusable in ["", "0.0.0.0"] {
+        assert_eq!(unnamed("shop", &[("STARLINGS_STORE", URL), ("HOSTNAME", unusable)]), of_system);
+    }
+    assert!(of_system.unwrap().to_string().contains("NODE=shop@"));
+}
+
+#[test]
+#[cfg(unix)]
+fn a_refused_name_comes_with_its_cause() {
+    let (memory, long) = (("STARLINGS_STORE", "memory"), "h".repeat(255));
+    let cases: &[(&str, &[(&str, &str)], &str)] = &[
+        ("shop", &[memory, ("STARLINGS_NODE", "my.app@h")], "the part before @ must"),
+        ("shop", &[memory, ("STARLINGS_NODE", "shop")], "the form name@host"),
+        ("shop", &[memory, ("STARLINGS_NODE", "shop@$HOSTNAME")], "the part after @ must"),
+        ("shop", &[memory, ("HOSTNAME", "my\nhost")], r#"host name, but "shop@my\nhost" is not"#),
+        ("shop", &[memory, ("HOSTNAME", &long)], "at most 255 bytes"),
+        ("my.app", &[memory, ("HOSTNAME", "h1")], "the part before @ must"),
+        ("shop", &[("STARLINGS_STORE", "/data")], "a folder or voters"),
+        ("shop", &[("STARLINGS_STORE", URL), ("STARLINGS_TABLES", "/data")], "a folder or voters"),
+        ("shop", &[memory, ("STARLINGS_VOTERS", "shop@h1")], "a folder or voters"),
+    ];
+    for (service, variables, cause) in cases {
+        let error = unnamed(service, variables).unwrap_err().to_string();
+        let first = error.lines().next().unwrap();
+        assert!(first.starts_with("STARLINGS_NODE must") && first.contains(cause), "{error}");
+    }
+}
+
 #[test]
 fn all_missing_and_invalid_variables_are_refused_at_once() {
     let cases: [(&[(&str, &str)], &str); 3] = [
-        (&[("STORE", URL)], "LISTEN COOKIE NODE ADVERTISE"),
+        (&[("STORE", URL)], "LISTEN COOKIE ADVERTISE"),
         (&[("DISCOVER", "dns:shop:4040")], "LISTEN COOKIE NODE STORE VOTERS"),
         (
             &[("STOER", "memory"), ("GRACE_PERIOD", "soon"), ("NODE", "h1")],

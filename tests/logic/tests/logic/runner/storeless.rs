@@ -82,7 +82,7 @@ fn neither_a_single_node_nor_a_cluster_is_given_a_store() {
         "COOKIE=(hidden) DISCOVER=dns:lobby:4040 LISTEN=0.0.0.0:4040 NODE=lobby@h1 GRACE_PERIOD=30s"
     );
     assert_eq!(parse(&[&MEMBER[..], &[("STORE", "")]].concat()), Ok(member));
-    assert!(parse(&MEMBER[1..]).unwrap_err().to_string().starts_with("STARLINGS_NODE must"));
+    assert!(parse(&MEMBER[1..]).unwrap().to_string().contains("NODE=lobby@"));
 }
 
 #[test]
