@@ -12,6 +12,7 @@ use starlings_runtime::{
 use starlings_transport::Transport;
 use tokio::time::Instant;
 
+use crate::ipv6::Ipv4Listener;
 use crate::proto::places::{DiscoveredNode, Input, Output, State};
 use crate::strategy::{DiscoveryError, DiscoveryStrategy, LocalNode};
 
@@ -129,6 +130,7 @@ struct Finder {
     /// The addresses that had been found when gossip was last given seeds.
     joined: OrdSet<String>,
     timeout: Option<Timeout>,
+    has_warned_of_ipv6: bool,
 }
 
 #[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
@@ -137,7 +139,8 @@ impl Finder {
         let state = State::new(cx.node().name().clone(), discovery.strategies.len());
         *discovery.state.lock() = state;
         let (polls, probes, joined) = Default::default();
-        let mut finder = Self { discovery, polls, probes, joined, timeout: None };
+        let mut finder =
+            Self { discovery, polls, probes, joined, timeout: None, has_warned_of_ipv6: false };
         cx.monitor_nodes();
         finder.handle(Input::Elapsed, cx);
         finder
@@ -176,6 +179,7 @@ impl Finder {
         let node = done.result.map_err(|reason| reason.to_string()).flatten();
         if let Err(why) = &node {
             tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
+            self.warn_of_ipv6(&address);
         }
         self.handle(Input::Answered { address, node: node.ok() }, cx);
     }
@@ -227,13 +231,30 @@ impl Finder {
         self.timeout = deadline.map(|deadline| cx.timeout(deadline.saturating_sub(now), Elapsed));
     }
 
+    /// Warns once if discovery lists this node at an IPv6 address on which it does not listen, and has no IPv4 addresses.
+    fn warn_of_ipv6(&mut self, silent_address: &str) {
+        let Some(listener) = Ipv4Listener::of(&self.discovery.transport) else { return };
+        if self.has_warned_of_ipv6 || !listener.is_own_ipv6(silent_address) {
+            return;
+        }
+
+        let found = self.found_addresses();
+        if let Some(remedy) = listener.remedy(found.iter().map(String::as_str)) {
+            self.has_warned_of_ipv6 = true;
+            tracing::warn!(node = %self.discovery.here.node.node, address = silent_address, remedy,
+                "discovery returns only IPv6 addresses, at which peers cannot reach this node");
+        }
+    }
+
+    fn found_addresses(&self) -> OrdSet<String> {
+        let state = self.discovery.state.lock();
+        let nodes = state.sources().iter().flat_map(|source| &source.places);
+        nodes.map(|found| found.address.clone()).collect()
+    }
+
     /// Passes newly found addresses to gossip as seeds, since reaching one member is enough to join.
     fn join(&mut self) {
-        let found: OrdSet<_> = {
-            let state = self.discovery.state.lock();
-            let nodes = state.sources().iter().flat_map(|source| &source.places);
-            nodes.map(|found| found.address.clone()).collect()
-        };
+        let found = self.found_addresses();
         let transport = &self.discovery.transport;
         // Gossip keeps a limited number of seeds, so a node that has met no member offers all addresses again.
         let is_alone = transport.members().is_empty();

@@ -1,5 +1,6 @@
 //! Whether a starting node has joined the peers that it knows of.
 
+use starlings_discovery::Ipv4Listener;
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{Escaped, Node, NodeId};
 
@@ -27,17 +28,24 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
     let found = strategies.iter().flat_map(|it| &it.places).cloned();
     let found = found.map(|(address, node)| KnownPeer { address, node });
+    let peers: Vec<_> = found.chain(kept.iter().flat_map(|it| &it.0).cloned()).collect();
+    let ipv4 = Ipv4Listener::of(&transport);
+    let is_own_ipv6 = |address| {
+        transport.refusal(address).is_none() && ipv4.is_some_and(|it| it.is_own_ipv6(address))
+    };
+
     let (mut connected, mut missing) = (OrdSet::new(), OrdSet::new());
-    for peer in found.chain(kept.iter().flat_map(|it| &it.0).cloned()) {
-        match &peer.node {
+    for KnownPeer { address, node: name } in &peers {
+        match name {
             Some(name) if name == node.name() => continue,
-            Some(name) if node.connected_instance(name).is_some() => connected.insert(peer.address),
-            Some(_) | None => missing.insert(peer.address),
+            None if is_own_ipv6(address) => continue,
+            Some(name) if node.connected_instance(name).is_some() => connected.insert(address),
+            Some(_) | None => missing.insert(address),
         };
     }
     // `nodes` omits hidden sessions.
     let joined = connected.len().max(node.nodes().len());
-    let refusal = |address: &String| {
+    let refusal = |address: &&String| {
         let (why, address) = (transport.refusal(address)?, Escaped(address));
         Some(NotWorkingKind::Refused.because(format_args!("the peer at {address} has refused this node ({}): give both the same cookie and TLS settings, and compatible releases", Escaped(&why))))
     };
@@ -54,7 +62,12 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     }
 
     if let Some(address) = missing.first() {
-        return Err(alone(&format!("no peer answers at {address}"), DEAD_PEER_REMEDY));
+        let addresses = peers.iter().map(|peer| peer.address.as_str());
+        let remedy = match ipv4.and_then(|listener| listener.remedy(addresses)) {
+            Some(remedy) => format!("; all known addresses are IPv6, but {remedy}"),
+            None => DEAD_PEER_REMEDY.to_owned(),
+        };
+        return Err(alone(&format!("no peer answers at {address}"), &remedy));
     }
     match strategies.iter().find_map(|strategy| strategy.error.as_ref()) {
         Some(error) => Err(alone(error, "")),

@@ -10,7 +10,7 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::until;
-use starlings_fixtures::http::get;
+use starlings_fixtures::{free_address, http::get};
 
 const OLD: &str = "the cookie of the old secret";
 const NEW: &str = "the cookie of the new secret";
@@ -118,6 +118,37 @@ async fn a_node_waits_for_a_silent_peer_and_stays_ready_when_it_has_gone() {
     peer.shutdown().await;
     until(|| node.nodes(), Vec::is_empty);
     assert_eq!((ready().0, node.check_working()), (200, Ok(())));
+}
+
+/// Starts a node that listens on `host`, and finds `found`. `PORT` stands for its own port.
+async fn on_all_addresses(host: &str, found: &str) -> Node {
+    let port = free_address().port().to_string();
+    let found = format!("hosts:{}", found.replace("PORT", &port));
+    pod("a@h", OLD).listen(format!("{host}:{port}")).discover(found).start().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lone_node_does_not_wait_for_its_own_ipv6_address() {
+    for (host, found) in
+        [("", "127.0.0.1:PORT,[::1]:PORT"), ("", "[::1]:PORT"), ("[::]", "[::1]:PORT")]
+    {
+        let node = on_all_addresses(host, found).await;
+        until(|| node.check_working().err(), Option::is_none);
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_on_ipv4_that_finds_only_ipv6_addresses_names_the_remedy() {
+    let peer = format!("[::1]:{}", free_address().port());
+    for (own, is_named) in [("[::1]:PORT", true), ("127.0.0.1:PORT", false)] {
+        let node = on_all_addresses("", &format!("{own},{peer}")).await;
+        until_held_back(&node, NotWorkingKind::Alone);
+        let why = node.check_working().unwrap_err().to_string();
+        let remedy = node.address().unwrap().replace("0.0.0.0", "[::]");
+        assert!(why.contains(&peer) && why.contains(&remedy) == is_named, "{why}");
+        node.shutdown().await;
+    }
 }
 
 /// The proxy answers with 503, or closes the connection, because the node behind it has not been created yet.
