@@ -84,7 +84,7 @@ pub(super) struct Loss {
 
 impl Loss {
     /// Applies the loser's policy, without blocking the caller.
-    pub(super) fn apply(self, node: &Node) {
+    pub(super) fn apply(self, node: &Node, scope: &str) {
         let Self { loser, policy, conflict, is_by_newer } = self;
         let NameConflict { name, winner } = &conflict;
         if is_by_newer {
@@ -105,7 +105,7 @@ impl Loss {
         };
         // The actor may fail before it obeys, and a restart would then take the name back.
         if is_by_newer && matches!(policy, Policy::Exit | Policy::Resolve(_)) {
-            node.note_replaced(&loser);
+            node.note_replaced(&loser, scope, name.as_str());
         }
 
         match policy {
@@ -113,7 +113,7 @@ impl Loss {
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),
             Policy::AfterStart => {}
             Policy::Resolve(resolve) => {
-                let host = node.clone();
+                let (host, scope, name) = (node.clone(), scope.to_owned(), name.clone());
                 node.run(async move {
                     // Use a separate task, so that a panic in user code aborts only that task.
                     let resolving = resolve(loser.clone(), conflict);
@@ -123,7 +123,7 @@ impl Loss {
                     if !matches!(should_exit, Ok(Ok(false))) {
                         host.exit_within(&loser, reason, RESOLVE_MAX);
                     } else if is_by_newer {
-                        host.note_spared(&loser);
+                        host.note_spared(&loser, &scope, name.as_str());
                     }
                 });
             }

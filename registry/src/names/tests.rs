@@ -45,7 +45,7 @@ async fn a_loser_whose_function_hangs_exits_anyway() {
     let winner = AnyPid::unbound(instance("b@h"), 1);
     let policy = Policy::resolve(|_, _| pending());
     let conflict = NameConflict { name: Key::of("leader"), winner };
-    Loss { loser: loser.any().clone(), policy, conflict, is_by_newer: false }.apply(&node);
+    Loss { loser: loser.any().clone(), policy, conflict, is_by_newer: false }.apply(&node, "");
     assert_eq!(end.await.reason.kind(), "NameConflict");
     assert!(start.elapsed() >= RESOLVE_MAX && start.elapsed() < 2 * RESOLVE_MAX);
 }

@@ -11,28 +11,49 @@ use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::{ExitClass, ExitReason};
 
+/// The most lost names that are recorded for an actor, which can lose any number if it traps exits. A further loss is not
+/// recorded, which matters only if the actor wins all of these back.
+const LOST_NAMES_MAX: usize = 64;
+
+/// The names that claims with `newest_wins` have taken from an actor.
+#[derive(Default)]
+pub(super) struct LostNames(Vec<LostName>);
+
+#[derive(PartialEq, Eq)]
+struct LostName {
+    scope: String,
+    name: String,
+}
+
 impl Node {
-    /// Records that a claim with `newest_wins` has replaced a local actor.
+    /// Records that a claim with `newest_wins` has taken a name from a local actor.
     #[doc(hidden)]
-    pub fn note_replaced(&self, pid: &AnyPid) {
-        if let Some(cell) = self.cell_of(pid) {
-            cell.core().lifecycle.lock().extras.replacements += 1;
+    pub fn note_replaced(&self, pid: &AnyPid, scope: &str, name: &str) {
+        let Some(cell) = self.cell_of(pid) else { return };
+        let lost = LostName { scope: scope.to_owned(), name: name.to_owned() };
+
+        let mut lifecycle = cell.core().lifecycle.lock();
+        let LostNames(names) = &mut **lifecycle.extras.lost_names.get_or_insert_default();
+        if names.len() < LOST_NAMES_MAX && !names.contains(&lost) {
+            names.push(lost);
         }
     }
 
-    /// Undoes one [`Node::note_replaced`], because the program has decided that the actor keeps running, or has given it a name again.
+    /// Undoes [`Node::note_replaced`] for one name, because the actor has won it back, or the program lets it run without it.
     #[doc(hidden)]
-    pub fn note_spared(&self, pid: &AnyPid) {
-        if let Some(cell) = self.cell_of(pid) {
-            let extras = &mut cell.core().lifecycle.lock().extras;
-            extras.replacements = extras.replacements.saturating_sub(1);
+    pub fn note_spared(&self, pid: &AnyPid, scope: &str, name: &str) {
+        if let Some(cell) = self.cell_of(pid)
+            && let Some(extras) = cell.core().lifecycle.lock().extras.if_allocated()
+            && let Some(names) = &mut extras.lost_names
+        {
+            names.0.retain(|lost| lost.scope != scope || lost.name != name);
         }
     }
 }
 
 impl Core {
     pub(crate) fn is_replaced(&self) -> bool {
-        self.lifecycle.lock().extras.replacements > 0
+        self.lifecycle.lock().extras.lost_names.as_ref().is_some_and(|names| !names.0.is_empty())
     }
 
     /// Returns the reason that the actor's supervisor gets for an exit with `reason`.
