@@ -74,6 +74,10 @@ impl Routes {
         !self.is_declared() && self.shards.is_empty()
     }
 
+    pub(crate) fn shape(&self) -> Option<Result<Shape, Mismatch>> {
+        self.shape.read().clone()
+    }
+
     /// Whether a connected node has declared the kind.
     pub(crate) fn is_declared(&self) -> bool {
         self.shape.read().is_some()

@@ -155,6 +155,22 @@ pub async fn ask(
     .await
 }
 
+/// Like [`ask`], for a question whose answer may take longer than a call's default timeout.
+///
+/// # Errors
+/// The same as [`ask`].
+pub async fn ask_within(
+    node: &Node,
+    to: &NodeId,
+    service: &str,
+    question: Bytes,
+    timeout: Duration,
+) -> Result<Bytes, CallError> {
+    let call =
+        |server: Pid<Server>| server.ask(Origin::of(node), question.clone()).timeout(timeout);
+    call_named(node, to, service, call).await
+}
+
 /// Identifies the server of a service on any node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Address<'a> {
