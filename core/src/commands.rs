@@ -100,8 +100,8 @@ impl Commands {
 
     /// Adds a command, replacing any earlier one with the same name.
     ///
-    /// The name can have one or more words. The shell's built-in commands take precedence. `help` displays `args` and
-    /// `about`.
+    /// The name can have one or more words. The shell's basic commands, such as `info` and `kill`, take precedence, but
+    /// later additions such as `stop` do not. `help` displays `args` and `about`.
     ///
     /// `run` receives the words that follow the name. It runs as a task of the program, and continues even if the shell
     /// stops waiting.
@@ -128,7 +128,7 @@ impl Commands {
     /// `allows` receives the name of the shell's node, and either the name of a command or the names of a type and its
     /// method, as in `shop.prices get`.
     ///
-    /// It does not apply to the shell's built-in commands, such as `kill`.
+    /// It does not apply to the shell's built-in commands, such as `kill` and `stop`.
     ///
     /// This guards against mistakes but not against attackers, because anyone who has the cookie can choose the name of
     /// their node.

@@ -39,7 +39,7 @@ pub(crate) async fn run(args: BackupArgs) -> Result<ExitCode, Box<dyn std::error
         _ = terminate.recv() => Err(Failure::interrupted()),
         _ = interrupt.recv() => Err(Failure::interrupted()),
     };
-    Output { json: args.json }.answer(1, &outcome, None)?;
+    Output { json: args.json }.answer(1, &outcome, None, None)?;
     Ok(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

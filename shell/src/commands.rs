@@ -1,9 +1,10 @@
 //! The shell's commands. One table drives parsing, help and completion.
 
 mod actors;
+pub(crate) mod addresses;
 pub(crate) mod attached;
 mod attached_lookups;
-mod attached_placed;
+pub(crate) mod attached_placed;
 pub(crate) mod caches;
 mod control;
 mod diagnostics;

@@ -11,6 +11,9 @@ pub(crate) use cluster::Cluster;
 /// The words that follow the arguments of `spawn`.
 const SPAWN_OPTIONS: [&str; 5] = ["on", "link", "monitor", "name", "timeout"];
 
+/// The built-in commands whose names are likely to begin a command of a program too.
+const YIELDING: [&str; 4] = ["checkpoint", "stop", "evacuate", "resume"];
+
 /// A kind of word that only a running node can list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Subject {
@@ -18,6 +21,10 @@ enum Subject {
     Commands,
     Nodes,
     Names,
+    /// The `KIND/ID` of each running keyed actor.
+    Keys,
+    /// The `KIND/ID` of each resident, even if it is not running.
+    Residents,
     Pids,
     Reports,
     Groups,
@@ -36,7 +43,10 @@ fn candidates(
     let built_in = built_in.filter(|name| !is_attached || attached::is_available(name));
     let mut names: Vec<_> = built_in.map(ToOwned::to_owned).collect();
     let command = commands::find(typed).ok().filter(|_| typed.contains(' '));
-    if is_attached && !is_help && command.is_none() {
+    // A program's command may begin with the name of a built-in one, as `stop all` does.
+    let may_be_custom =
+        command.as_ref().is_none_or(|(command, _)| YIELDING.contains(&command.name));
+    if is_attached && !is_help && may_be_custom {
         names.extend(list(Subject::Commands, typed));
     }
     let found = starting_with(typed, names);
@@ -60,6 +70,10 @@ fn candidates(
         ("spawn", _) if before.ends_with(" on") => list(Subject::Nodes, word),
         ("spawn", _) => SPAWN_OPTIONS.map(ToOwned::to_owned).into(),
         ("report", "NAME") => list(Subject::Reports, word),
+        ("whereis", "NAME") | (_, "PID" | "PID|NAME") if is_attached && word.contains('/') => {
+            [list(Subject::Names, word), list(Subject::Keys, word)].concat()
+        }
+        (_, "KIND/ID") => list(Subject::Residents, word),
         ("whereis" | "unregister" | "global whereis" | "global unregister", "NAME") => {
             list(Subject::Names, word)
         }

@@ -17,9 +17,10 @@
 //! - Results go to standard output. Errors and the greeting go to standard error, except that `starlings shell` without
 //!   `--eval` prints its greeting to standard output, for its address. With `--json`, each is a line on standard output.
 //! - A pid must have been printed by the same shell, so a one-shot command needs `'info PID; kill PID'`. The node logs each
-//!   `kill` and `exit` with the shell's name.
-//! - Built-in commands take precedence over a program's own, except for `init`, `placed`, `backup` and those on jobs and queues. A
-//!   program's command has 30 s unless `timeout MS` precedes it, and keeps running afterwards.
+//!   `kill`, `exit`, `stop`, `evacuate` and `resume` with the shell's name.
+//! - `exit PID Normal` returns `true` even if it has no effect, and says so on standard error, or as the `note` of its JSON.
+//! - Built-in commands take precedence over a program's own, except for `init`, `placed`, `backup`, `evacuate`, `resume`,
+//!   and those on residents, jobs and queues. A program's command has 30 s unless `timeout MS` precedes it, and keeps running afterwards.
 //! - `tree` shows at most 100,000 actors, and counts the rest as `omitted`. `placed` lists nodes that gave no report within
 //!   3 s as `not_asked`, and its `evening` is the state of rebalancing.
 //! - Without `--tables`, table commands fail with `NotShared` if a connected node has replicated tables or does not answer,
@@ -349,7 +350,7 @@ impl Shell {
             outcome = running => outcome,
         };
         let note = std::str::from_utf8(line).ok().and_then(|line| self.session.note(line));
-        self.output.answer(self.n, &outcome, note)?;
+        self.output.answer(self.n, &outcome, note, self.session.remark.take().as_deref())?;
         self.succeeded += u64::from(outcome.is_ok());
         Ok(if self.session.quits { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }

@@ -8,6 +8,7 @@ use starlings::{
 };
 use tokio::sync::oneshot;
 
+use crate::commands::addresses::Lookup;
 use crate::commands::{self, attached, tables};
 use crate::failure::Failure;
 use crate::pids::Pids;
@@ -46,6 +47,8 @@ pub(crate) struct Session {
     pub(crate) is_hidden: bool,
     /// The node that the shell is attached to.
     pub(crate) attached_to: Option<NodeId>,
+    /// What the last command has to say besides its answer.
+    pub(crate) remark: Option<String>,
     me: Pid<Relay>,
 }
 
@@ -64,6 +67,7 @@ impl Session {
             quits: false,
             is_hidden,
             attached_to: None,
+            remark: None,
             me,
         })
     }
@@ -76,6 +80,7 @@ impl Session {
 
     /// Runs one command.
     pub(crate) async fn run(&mut self, line: &str) -> Outcome {
+        self.remark = None;
         self.restart_if_killed().await?;
         if let Some(there) = self.attached_to.clone() {
             return attached::run(self, &there, line).await;
@@ -125,16 +130,13 @@ impl Session {
         self.pids.read(&text).await
     }
 
-    /// Parses the next word as a pid, a local name, or else a cluster name.
+    /// Parses the next word as a pid, a local name, or else a cluster name. An attached shell also accepts `KIND/ID`.
     pub(crate) async fn pid_or_name(&self, words: &mut Words<'_>) -> Result<AnyPid, Failure> {
         let mut after = words.clone();
         let name = after.need("PID")?;
         let holder = match &self.attached_to {
             _ if name.starts_with('<') => None,
-            Some(there) => {
-                let nobody = || Failure::new("NoProc", format!("no actor has the name {name:?}"));
-                Some(attached::holder(self, there, &name).await?.ok_or_else(nobody)?)
-            }
+            Some(there) => Some(Lookup::of(self, there, &name).await?.need_pid()?),
             None => self.node.whereis(&name).or_else(|| self.node.names().whereis(&name)),
         };
         let Some(holder) = holder else { return self.pid(words).await };

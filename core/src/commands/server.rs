@@ -13,7 +13,7 @@ use starlings_runtime::{
 };
 use tokio::sync::Semaphore;
 
-use super::{Answer, Commands};
+use super::{Answer, Commands, Type, json};
 
 /// The target of the log of commands. Programs filter by it.
 const LOG_TARGET: &str = "starlings::commands::server";
@@ -120,6 +120,25 @@ impl CommandServer {
             async move { commands.send(&node, &from, &typed, timeout).await },
         );
     }
+
+    /// Fails as `send` would for this method of an actor type. A shell asks before it starts a keyed actor.
+    #[call]
+    fn check(
+        &self,
+        from: Origin,
+        type_name: String,
+        method: String,
+        reply: Reply<Result<String, Refusal>>,
+        cx: &mut Cx<Self>,
+    ) {
+        let commands = Arc::clone(&self.commands);
+        let node = cx.node().clone();
+        self.answer(cx.node(), reply, async move {
+            commands.type_with(&type_name, &method)?;
+            commands.check_rule(&node, &from, &format!("{type_name} {method}"))?;
+            json::write(&true)
+        });
+    }
 }
 
 impl CommandServer {
@@ -163,6 +182,13 @@ impl Commands {
             node.actor_info(&typed.pid).ok_or_else(|| Refusal::new("NoProc", CallError::NoProc))?;
         let name = &*actor.type_name;
         let method = &*typed.method;
+        let known = self.type_with(name, method)?;
+        self.admit(node, from, &format!("{name} {method}"))?;
+        (known.send)(node, from, typed, timeout).await
+    }
+
+    /// Returns a registered type, if it has this method.
+    fn type_with(&self, name: &str, method: &str) -> Result<&Type, Refusal> {
         let Some(known) = self.types.get(name) else {
             let why =
                 format!("the program has not registered the type {name} with `Commands::actor`");
@@ -175,15 +201,20 @@ impl Commands {
             );
             return Err(Refusal::new("UnknownMethod", why));
         }
-        self.admit(node, from, &format!("{name} {method}"))?;
-        (known.send)(node, from, typed, timeout).await
+        Ok(known)
     }
 
     /// Checks the program's `allow` rule, and logs the decision.
     fn admit(&self, node: &Node, from: &Origin, what: &str) -> Result<(), Refusal> {
-        let peer: &NodeId = from.instance().map_or_else(|| node.name(), |it| &it.node);
-        let node = node.name();
-        let command = Escaped(what);
+        self.check_rule(node, from, what)?;
+        let (peer, node, command) = (peer_of(node, from), node.name(), Escaped(what));
+        tracing::info!(target: LOG_TARGET, %node, %peer, %command, "running a shell command");
+        Ok(())
+    }
+
+    /// Checks the program's `allow` rule, and logs a refusal.
+    fn check_rule(&self, node: &Node, from: &Origin, what: &str) -> Result<(), Refusal> {
+        let (peer, node, command) = (peer_of(node, from), node.name(), Escaped(what));
         if self.rule.as_ref().is_some_and(|allows| !allows(peer, what)) {
             tracing::warn!(target: LOG_TARGET, %node, %peer, %command, "refused a shell command that the program does not allow");
             return Err(Refusal::new(
@@ -191,7 +222,10 @@ impl Commands {
                 format!("{node} does not allow {peer} to run `{what}`"),
             ));
         }
-        tracing::info!(target: LOG_TARGET, %node, %peer, %command, "running a shell command");
         Ok(())
     }
+}
+
+fn peer_of<'a>(node: &'a Node, from: &'a Origin) -> &'a NodeId {
+    from.instance().map_or_else(|| node.name(), |instance| &instance.node)
 }

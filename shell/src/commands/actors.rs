@@ -1,12 +1,20 @@
 //! The commands in which the shell acts as an actor: messages, links, monitors and exit signals.
 
-use starlings::{ExitReason, MonitorRef};
+use std::time::Duration;
 
+use starlings::inspection::Cell;
+use starlings::{AnyPid, ExitReason, MonitorRef, NodeExt as _};
+use tokio::time::timeout;
+
+use super::inspect::actor_query;
 use crate::events;
 use crate::failure::Failure;
 use crate::relay::{Relay, RelayMethods as _};
 use crate::session::{Outcome, Session};
 use crate::words::Words;
+
+/// How long `exit` waits to learn whether its signal has an effect. The signal is sent in any case.
+const INSPECTION_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) fn me(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
@@ -67,8 +75,32 @@ pub(super) async fn exit(session: &mut Session, mut words: Words<'_>) -> Outcome
         "NoConnection" => ExitReason::NoConnection,
         text => ExitReason::error(text),
     };
+    // The actor is inspected first, because one that traps exits may stop itself.
+    let remark =
+        if reason == ExitReason::Normal { effect_of_normal(session, &pid).await } else { None };
     session.as_actor(move |_, cx| cx.exit(&pid, reason)).await?;
+    session.remark = remark;
     Ok(true.into())
+}
+
+/// Says what the exit signal `Normal` does to an actor, unless its node does not answer.
+async fn effect_of_normal(session: &Session, pid: &AnyPid) -> Option<String> {
+    let query = actor_query(pid).limit(1);
+    let actor =
+        timeout(INSPECTION_WAIT, session.node.report(pid.node(), query)).await.ok()?.ok()?;
+
+    let effect = match actor.cell(0, "traps_exits") {
+        None => {
+            return Some("the signal had no effect, because the actor does not exist".to_owned());
+        }
+        Some(Cell::Flag(true)) => {
+            "the signal has not stopped the actor, which traps exits and only gets an `Exit` event"
+        }
+        Some(_) => {
+            "the signal had no effect, because an actor that does not trap exits ignores `Normal`"
+        }
+    };
+    Some(format!("{effect}; use the reason `Shutdown`, or `stop KIND/ID` to end a resident"))
 }
 
 pub(super) async fn kill(session: &mut Session, mut words: Words<'_>) -> Outcome {

@@ -12,6 +12,7 @@ use starlings::commands::{
 use starlings::inspection::{Cell, Escaped, Query, ReportError};
 use starlings::{AnyPid, CallError, DEFAULT_SCOPE, Node, NodeExt as _, NodeId, Pid};
 
+use super::addresses::Lookup;
 use super::control::{listing, two_columns, usage};
 use super::table::ATTACHED_FORMS;
 use super::{Command, find};
@@ -35,6 +36,10 @@ const BUILT_IN: &[&str] = &[
     "types",
     "placed",
     "residents",
+    "checkpoint",
+    "stop",
+    "evacuate",
+    "resume",
     "call",
     "cast",
     "monitor",
@@ -74,6 +79,13 @@ const REPORTS: &[(&str, &str)] = &[
     ("voters", "voters"),
 ];
 
+/// The part of the help that explains how to address an actor.
+const ADDRESSES: &str = "
+Residents and keyed actors:
+  KIND/ID stands for such an actor in `info`, `whereis`, `call`, `cast`, `monitor`, `exit` and `kill`, unless it is a
+  registered name. Only `call` and `cast` start a keyed actor. Quote an unusual address as a JSON string: \"rooms/a b\".
+";
+
 /// The timeout of a program's custom command, unless `timeout MS` precedes it. Commands may do more work than a call.
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -104,7 +116,13 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             let text = listing(attached_form(words.rest()));
             Ok(Answer { value: text.clone().into(), text: Some(text) })
         }
-        "whereis" | "global whereis" => whereis(session, there, words).await,
+        "whereis" => whereis(session, there, words).await,
+        "global whereis" => {
+            let name = words.need("NAME")?;
+            words.end()?;
+            let holder = holder(session, there, &name).await?;
+            Ok(holder.map(|pid| session.pids.show(&pid)).unwrap_or_default().into())
+        }
         "reform" => {
             words.end()?;
             session.ensure_connected(there).await?;
@@ -115,6 +133,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
         "init" | "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
         | "durable list" | "durable retry" | "durable discard" | "durable force-discard"
         | "durable forget-keys" | "durable switch" | "durable is-switched" | "residents"
+        | "checkpoint" | "stop" | "evacuate" | "resume"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "placed" => super::attached_placed::placed(session, there, words).await,
@@ -122,10 +141,9 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             let line = with_exact_pid(session, words).await?;
             command.call(session, Words::new(&line)).await
         }
-        "info" => {
-            let line = format!("{:?} {}", session.pid_or_name(&mut words).await?, words.rest());
-            command.call(session, Words::new(&line)).await
-        }
+        "info" => call_with_pid(session, command, words).await,
+        // Scripts may rely on the error `NotAPid` for other words.
+        "monitor" if words.rest().contains('/') => call_with_pid(session, command, words).await,
         name if BUILT_IN.contains(&name) => command.call(session, words).await,
         name => run_custom(session, there, line).await.map_err(|failure| match &*failure.kind {
             "BadCommand" => Failure::bad_command(format!(
@@ -134,6 +152,12 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             _ => failure,
         }),
     }
+}
+
+/// Runs a command whose first argument must be a pid, in place of which the user may have typed a name or a key.
+async fn call_with_pid(session: &mut Session, command: &Command, mut words: Words<'_>) -> Outcome {
+    let line = format!("{:?} {}", session.pid_or_name(&mut words).await?, words.rest());
+    command.call(session, Words::new(&line)).await
 }
 
 /// Fetches a backup of the attached node's tables.
@@ -168,7 +192,10 @@ async fn with_exact_pid(session: &Session, mut words: Words<'_>) -> Result<Strin
     Ok(format!("{pid:?} {}", words.rest()))
 }
 
-async fn server(session: &Session, on: &NodeId) -> Result<Option<Pid<CommandServer>>, Failure> {
+pub(super) async fn server(
+    session: &Session,
+    on: &NodeId,
+) -> Result<Option<Pid<CommandServer>>, Failure> {
     session.ensure_connected(on).await?;
     match session.node.on(on).named(COMMANDS).await {
         Err(CallError::NoProc) => Ok(None),
@@ -200,7 +227,7 @@ pub(super) async fn send(session: &Session, typed: Typed, timeout: Duration) -> 
     sent.await.transpose()
 }
 
-fn outcome(answer: Result<String, Refusal>) -> Outcome {
+pub(super) fn outcome(answer: Result<String, Refusal>) -> Outcome {
     let json = answer.map_err(|Refusal { kind, message }| Failure::new(&kind, message))?;
     let value: Value =
         serde_json::from_str(&json).map_err(|error| Failure::new("BadValue", error))?;
@@ -230,6 +257,7 @@ pub(crate) async fn custom_commands(node: &Node, there: &NodeId) -> Vec<String> 
 pub(crate) fn built_in_help() -> String {
     let mut text = super::control::help_of(BUILT_IN);
     text += &format!("\n{}", listing(ATTACHED_FORMS));
+    text += ADDRESSES;
     text += "\nShortcuts for reports:\n";
     for (name, report) in REPORTS {
         text += &two_columns(name, &format!("the same as `report {report}`"));
@@ -267,12 +295,13 @@ async fn help(session: &Session, there: &NodeId) -> Answer {
 async fn whereis(session: &mut Session, there: &NodeId, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     words.end()?;
-    let holder = holder(session, there, &name).await?;
-    Ok(holder.map(|pid| session.pids.show(&pid)).unwrap_or_default().into())
+    let lookup = Lookup::of(session, there, &name).await?;
+    session.remark = lookup.gaps();
+    Ok(lookup.pid()?.map(|pid| session.pids.show(&pid)).unwrap_or_default().into())
 }
 
 /// Returns the actor that has a local name on a node, or else that cluster name.
-pub(crate) async fn holder(
+pub(super) async fn holder(
     session: &Session,
     on: &NodeId,
     name: &str,

@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use starlings::caches::{Cache, CacheEntry, Confirm, OpenCaches as _};
+use starlings::runtime::service::{Form, decode_kept};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
+
+/// The form of a value that was written as raw bytes.
+const UNTYPED: Form = 0;
 
 /// How long a command waits for other replicas.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -187,18 +191,21 @@ pub(super) fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
     Ok(entry.map_or(Value::Null, |entry| entry_to_json(&entry)).into())
 }
 
-/// Decodes an entry as a number, a string, a named value, or the JSON that the shell wrote.
 pub(super) fn entry_to_json(entry: &CacheEntry) -> Value {
-    if !entry.has_type() {
-        return to_json(entry.bytes());
+    stored_to_json(entry.bytes(), entry.form())
+}
+
+/// Decodes a stored value as a number, a string, a named value, or the JSON that the shell wrote.
+pub(super) fn stored_to_json(bytes: &[u8], form: Form) -> Value {
+    if form == UNTYPED {
+        return to_json(bytes);
     }
-    if let Ok(named) = entry.read() {
-        return named;
-    }
-    let number = entry.read::<i64>().map(Value::from);
-    let other =
-        || entry.read::<u64>().map(Value::from).or_else(|_| entry.read().map(Value::String));
-    number.or_else(|_| other()).unwrap_or_else(|_| to_json(entry.bytes()))
+
+    decode_kept(bytes, form)
+        .or_else(|_| decode_kept::<i64>(bytes, form).map(Value::from))
+        .or_else(|_| decode_kept::<u64>(bytes, form).map(Value::from))
+        .or_else(|_| decode_kept(bytes, form).map(Value::String))
+        .unwrap_or_else(|_| in_hex(bytes))
 }
 
 pub(super) fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
@@ -235,6 +242,9 @@ pub(super) fn watch(session: &mut Session, mut words: Words<'_>) -> Outcome {
 
 /// Decodes a value as JSON. Other programs may store other bytes, which are shown in hex.
 pub(crate) fn to_json(bytes: &[u8]) -> Value {
-    let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    serde_json::from_slice(bytes).unwrap_or_else(|_| json!({ "bytes": hex() }))
+    serde_json::from_slice(bytes).unwrap_or_else(|_| in_hex(bytes))
+}
+
+fn in_hex(bytes: &[u8]) -> Value {
+    json!({ "bytes": bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>() })
 }

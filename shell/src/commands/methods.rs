@@ -8,7 +8,7 @@ use starlings::actors::CALL_TIMEOUT_DEFAULT;
 use starlings::commands::Typed;
 use starlings::{AnyPid, CallError, NodeId, Pid, Remote as _};
 
-use super::attached;
+use super::{addresses, attached};
 use crate::failure::Failure;
 use crate::relay::{Relay, RelayMethods as _};
 use crate::session::{Outcome, Session};
@@ -112,7 +112,15 @@ pub(super) async fn call(session: &mut Session, mut words: Words<'_>) -> Outcome
 
 impl<'a> Request<'a> {
     async fn read(session: &mut Session, mut words: Words<'a>) -> Result<Self, Failure> {
-        let pid = session.pid_or_name(&mut words).await?;
+        let mut after = words.clone();
+        let word = after.need("PID")?;
+        let pid = match (&session.attached_to, after.clone().take()) {
+            (Some(there), Ok(Some(method))) if !word.starts_with('<') => {
+                words = after;
+                addresses::receiver(session, there, &word, &method).await?
+            }
+            _ => session.pid_or_name(&mut words).await?,
+        };
         let method = words.need("METHOD")?.into_owned();
         let type_name = type_of(session, &pid).await?;
         Ok(Self { pid, type_name, method, words })
@@ -126,9 +134,7 @@ impl<'a> Request<'a> {
         is_call: bool,
         timeout: Duration,
     ) -> Option<Outcome> {
-        let is_known =
-            self.type_name == Tally::NAME || TYPES.iter().any(|it| it.name == self.type_name);
-        if is_known && session.attached_to.is_none() {
+        if is_known(&self.type_name) && session.attached_to.is_none() {
             return None;
         }
         let args = match self.words.clone().values() {
@@ -184,14 +190,21 @@ impl<'a> Request<'a> {
                     format!("a {type_name} has no method {method:?}; its methods are: {methods}");
                 Failure::new("UnknownMethod", message)
             }
-            None => {
-                let message = format!(
-                    "this shell does not know the methods of a {type_name}: register the type with `Commands::actor` in the program that runs it"
-                );
-                Failure::new("UnknownType", message)
-            }
+            None => unknown_type(type_name),
         }
     }
+}
+
+/// Whether the shell itself has an actor type, and so can call it on a node that serves no commands.
+pub(super) fn is_known(type_name: &str) -> bool {
+    type_name == Tally::NAME || TYPES.iter().any(|known| known.name == type_name)
+}
+
+pub(super) fn unknown_type(type_name: &str) -> Failure {
+    let message = format!(
+        "this shell does not know the methods of a {type_name}: register the type with `Commands::actor` in the program that runs it"
+    );
+    Failure::new("UnknownType", message)
 }
 
 pub(super) fn as_arguments(failure: Failure) -> Failure {

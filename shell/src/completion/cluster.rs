@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use starlings::inspection::{Cell, Query, ReportError};
+use starlings::inspection::{Cell, Query, Report, ReportError};
 use starlings::{Node, NodeExt as _, NodeId};
 use tokio::runtime::Handle;
 
 use super::{Subject, candidates};
 use crate::commands::attached;
+use crate::commands::attached_placed::report_of_all;
 use crate::session::peers_of;
 
 /// How long Tab waits for a node. The prompt does not react to keys meanwhile.
@@ -50,6 +51,12 @@ impl Cluster {
                 peers.chain(hidden).map(|it| it.to_string()).collect()
             }
             Subject::Names => self.column(target, "names", "name", typed).await,
+            Subject::Keys => self.addresses(target, "keys", &["key"], typed).await,
+            Subject::Residents => {
+                // The filter must match within one cell.
+                let part = typed.split_once('/').map_or(typed, |(_, id)| id);
+                self.addresses(target, "residents", &["kind", "id"], part).await
+            }
             Subject::Groups => self.column(target, "groups", "group", typed).await,
             Subject::Caches => self.column(target, "caches", "cache", typed).await,
             Subject::Pids => {
@@ -63,6 +70,31 @@ impl Cluster {
                 Ok(_) | Err(_) => Vec::new(),
             },
         }
+    }
+
+    /// Joins these columns with a slash, for each row of a report on a node and its peers.
+    async fn addresses(
+        &self,
+        of: &NodeId,
+        report: &str,
+        columns: &[&str],
+        filter: &str,
+    ) -> Vec<String> {
+        let address = |report: &Report, row| {
+            let text = |column: &&str| {
+                let Cell::Text(text) = report.cell(row, column)? else { return None };
+                Some(text.as_str())
+            };
+            Some(columns.iter().map(text).collect::<Option<Vec<_>>>()?.join("/"))
+        };
+
+        let query = Query::new(report).filter(filter).limit(ROWS_MAX);
+        let mut addresses = Vec::new();
+        for (_, report) in report_of_all(&self.node, of, query).await {
+            let report = report.unwrap_or_default();
+            addresses.extend((0..report.rows.len()).filter_map(|row| address(&report, row)));
+        }
+        addresses
     }
 
     async fn column(&self, of: &NodeId, report: &str, column: &str, filter: &str) -> Vec<String> {

@@ -5,9 +5,11 @@ use super::*;
 
 fn list(subject: Subject, _: &str) -> Vec<String> {
     let words: &[&str] = match subject {
-        Subject::Commands => &["cart drop"],
+        Subject::Commands => &["cart drop", "stop all"],
         Subject::Nodes => &["shop@h1", "bank@h2"],
         Subject::Names => &["prices", "p\u{1b}[2J", "p q"],
+        Subject::Keys => &["carts/ann", "carts/a b"],
+        Subject::Residents => &["matches/final"],
         Subject::Pids => &["<0.7>"],
         Subject::Reports => &["actors"],
         Subject::Groups => &["room/hall"],
@@ -60,6 +62,12 @@ fn an_attached_shell_offers_only_what_it_can_run() {
         ("cache keys ", "cache keys sessions"),
         ("cache get sessions ann b", "cache get sessions ann bank@h2"),
         ("info <", "info <0.7>"),
+        ("monitor carts/", "monitor carts/ann"),
+        ("whereis carts/a", "whereis carts/ann"),
+        ("checkpoint ", "checkpoint matches/final"),
+        ("stop m", "stop matches/final"),
+        ("stop a", "stop all"),
+        ("evacuate b", "evacuate bank@h2"),
     ] {
         assert_eq!(completed(typed, true), expected, "{typed}");
     }

@@ -1,6 +1,7 @@
 //! The program as people and scripts run it.
 
 mod program;
+mod residents;
 
 use std::process::Stdio;
 
