@@ -18,6 +18,8 @@ pub async fn run(port: u16) -> Result<()> {
     let mut terminate = tokio::signal::windows::ctrl_shutdown()?;
 
     let cookie = new_id();
+    println!("for a shell, run: STARLINGS_COOKIE={cookie} starlings attach 127.0.0.1:{}", port + 6);
+
     let nodes = [0, 1, 2].map(|index| keep_running(index, port, &cookie));
     tokio::select! {
         outcome = futures_util::future::try_join_all(nodes) => outcome.map(drop),
