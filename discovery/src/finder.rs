@@ -9,7 +9,7 @@ use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{
     Backoff, ChildSpec, Cx, DownReason, NodeEvent, NodeId, TaskDone, TaskRef, Timeout, actor, spec,
 };
-use starlings_transport::Transport;
+use starlings_transport::{Responder, Transport};
 use tokio::time::Instant;
 
 use crate::ipv6::Ipv4Listener;
@@ -82,6 +82,13 @@ impl Discovery {
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.is_settled.load(Ordering::Acquire)
+    }
+
+    /// Returns an address at which a process answers that has this node's name, and started later.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn later_duplicate(&self) -> Option<String> {
+        self.state.lock().later_duplicate().map(str::to_owned)
     }
 
     /// Returns the status of each strategy.
@@ -174,14 +181,21 @@ impl Finder {
     }
 
     #[info]
-    fn answered(&mut self, done: TaskDone<Result<NodeId, String>>, cx: &mut Cx<Self>) {
+    fn answered(&mut self, done: TaskDone<Result<Responder, String>>, cx: &mut Cx<Self>) {
         let Some(address) = self.probes.remove(&done.task) else { return };
-        let node = done.result.map_err(|reason| reason.to_string()).flatten();
-        if let Err(why) = &node {
-            tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
-            self.warn_of_ipv6(&address);
-        }
-        self.handle(Input::Answered { address, node: node.ok() }, cx);
+        let input = match done.result.map_err(|reason| reason.to_string()).flatten() {
+            Ok(Responder::ThisProcess) => {
+                Input::Answered { address, node: Some(cx.node().name().clone()) }
+            }
+            Ok(Responder::Duplicate { is_later }) => Input::Duplicate { address, is_later },
+            Ok(Responder::Other(node)) => Input::Answered { address, node: Some(node) },
+            Err(why) => {
+                tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
+                self.warn_of_ipv6(&address);
+                Input::Answered { address, node: None }
+            }
+        };
+        self.handle(input, cx);
     }
 
     #[info]
@@ -214,10 +228,7 @@ impl Finder {
         for output in outbox {
             match output {
                 Output::Look(strategy) => self.poll(strategy, cx),
-                Output::Ask(address) => {
-                    let asked = discovery.transport.identify(address.clone());
-                    self.probes.insert(cx.task(asked), address);
-                }
+                Output::Ask(address) => self.probe(address, cx),
                 // With gossip, nodes connect on first use.
                 Output::Follow(..) if discovery.transport.has_gossip() => {}
                 Output::Follow(node, address) => {
@@ -264,6 +275,19 @@ impl Finder {
             transport.join(&new);
         }
         self.joined = found;
+    }
+
+    fn probe(&mut self, address: String, cx: &mut Cx<Self>) {
+        let Discovery { transport, state, .. } = &*self.discovery;
+        // The port mapper lists this node at the address that it has bound, which its certificate need not cover.
+        let is_own = transport.local_address() == Some(&address)
+            && state.lock().node_at(&address) == Some(cx.node().name());
+        let task = if is_own {
+            cx.task(std::future::ready(Ok::<_, String>(Responder::ThisProcess)))
+        } else {
+            cx.task(transport.probe(address.clone()))
+        };
+        self.probes.insert(task, address);
     }
 
     fn poll(&mut self, strategy: usize, cx: &mut Cx<Self>) {

@@ -132,3 +132,8 @@ pub(crate) fn is_settled(node: &Node) -> bool {
     let found = node.find_extension::<Arc<Discovery>>();
     found.is_none_or(|discovery| discovery.is_settled())
 }
+
+/// Returns a discovered address at which a later process with this node's name answers.
+pub(crate) fn later_duplicate(node: &Node) -> Option<String> {
+    node.find_extension::<Arc<Discovery>>()?.later_duplicate()
+}

@@ -3,7 +3,9 @@
 use starlings_discovery::Ipv4Listener;
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{Escaped, Node, NodeId};
+use starlings_transport::Responder;
 
+use super::duplicates;
 use crate::working::{NotWorking, NotWorkingKind};
 
 /// Kubernetes lists the pod of a lost machine until that pod is deleted by force.
@@ -19,13 +21,18 @@ pub(super) struct KnownPeer {
     pub(super) node: Option<NodeId>,
 }
 
-/// Fails if the node has joined no peer, although it knows of one or cannot tell.
+/// Fails if the node has joined no peer, although it knows of one or cannot tell, or while a later process has its name.
 ///
 /// The strict check also fails while more peers refuse the node than it has joined, because several new nodes with the same
 /// wrong cookie join each other.
 pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
     let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
+    // Asked after the report, which shows a duplicate's address as this node's own.
+    if let Some(address) = super::discovery::later_duplicate(node) {
+        return Err(displaced(node, &address));
+    }
+
     let found = strategies.iter().flat_map(|it| &it.places).cloned();
     let found = found.map(|(address, node)| KnownPeer { address, node });
     let peers: Vec<_> = found.chain(kept.iter().flat_map(|it| &it.0).cloned()).collect();
@@ -73,6 +80,36 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
         Some(error) => Err(alone(error, "")),
         None => Ok(()),
     }
+}
+
+/// Checks that the node reaches itself at the address that it advertises, for the runner. The address may still lead to the
+/// node's predecessor, which the platform stops only once this node is ready.
+///
+/// # Errors
+/// Nobody answers there, another node, or a later process with this node's name.
+#[doc(hidden)]
+pub async fn check_address(node: &Node, address: &str) -> Result<(), NotWorking> {
+    let Some(transport) = super::transport(node) else { return Ok(()) };
+    let why = match transport.probe(address.to_owned()).await {
+        Ok(Responder::ThisProcess | Responder::Duplicate { is_later: false }) => return Ok(()),
+        Ok(Responder::Duplicate { is_later: true }) => return Err(displaced(node, address)),
+        Ok(Responder::Other(name)) => format!("{name} answers there"),
+        Err(why) => why,
+    };
+
+    let remedy = Ipv4Listener::of(&transport).and_then(|listener| listener.remedy([address]));
+    let remedy = remedy.as_deref().unwrap_or("correct STARLINGS_ADVERTISE or STARLINGS_LISTEN");
+    Err(NotWorkingKind::Alone
+        .because(format_args!("this node cannot reach itself at {address} ({why}): {remedy}")))
+}
+
+fn displaced(node: &Node, address: &str) -> NotWorking {
+    NotWorkingKind::Refused.because(format_args!(
+        "a process that started later answers at {} with the same node name, {}: {}",
+        Escaped(address),
+        node.name(),
+        duplicates::REMEDY
+    ))
 }
 
 fn alone(why: &str, further_remedy: &str) -> NotWorking {

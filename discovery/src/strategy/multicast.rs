@@ -242,7 +242,7 @@ impl Listener {
             let Ok((bytes, from)) = received else { break };
             let Some(said) = read(&here.seal, bytes) else { continue };
             let asks = said.asks;
-            let is_new = self.on_announcement(&here.node.node, said, from);
+            let is_new = self.on_announcement(&here.node, said, from);
             if asks && self.answered.is_none_or(|at| at.elapsed() > ANSWER_PAUSE) {
                 self.answered = Some(Instant::now());
                 self.announce(here, false).await;
@@ -291,12 +291,13 @@ impl Listener {
     }
 
     /// Records an announcement, and returns whether the node or its incarnation is new. A changed address does not
-    /// count as new, since a node may have one for each interface.
-    fn on_announcement(&mut self, me: &NodeId, said: Said, from: SocketAddr) -> bool {
+    /// count as new, since a node may have one for each interface. Another process with this node's name is recorded too.
+    fn on_announcement(&mut self, me: &NodeInstance, said: Said, from: SocketAddr) -> bool {
+        let is_own = said.node == *me;
         let Said { node: NodeInstance { node, incarnation }, number, address, .. } = said;
         let known = self.heard.get(&node);
         let is_old = known.is_some_and(|it| (incarnation, number) <= (it.incarnation, it.number));
-        if node == *me || is_old || known.is_none() && self.heard.len() >= PLACES_MAX {
+        if is_own || is_old || known.is_none() && self.heard.len() >= PLACES_MAX {
             return false;
         }
         let address = match address {
@@ -401,7 +402,7 @@ mod tests {
     async fn datagrams_that_prove_nothing_are_dropped() {
         let (group, _reserved) = group();
         let mut listener = Listener::open(group).unwrap();
-        let me = "a@h".parse().unwrap();
+        let me = here("a", b"secret").node;
         let from = "10.0.0.2:4367".parse().unwrap();
         let other = here("bb", b"secret");
         let said = |number, address: &str| {
@@ -430,7 +431,7 @@ mod tests {
             "[fe80::1]:1".parse().unwrap()
         ));
         assert!(
-            !listener.on_announcement(&other.node.node, said(7, "h:1"), from),
+            !listener.on_announcement(&other.node, said(7, "h:1"), from),
             "a node ignores its own announcement"
         );
         assert!(
@@ -438,5 +439,11 @@ mod tests {
             "a wildcard address from a link-local IPv6 sender is ignored"
         );
         assert_eq!(listener.heard[&other.node.node].address.as_deref(), Some("[fe80::1]:7"));
+
+        let node = NodeInstance { incarnation: Incarnation(2), ..me.clone() };
+        assert!(
+            listener.on_announcement(&me, Said { node, ..said(1, "h:2") }, from),
+            "another process with this node's name is found"
+        );
     }
 }

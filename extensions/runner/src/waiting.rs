@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_core::nodes::{NotWorkingKind, note_held_back};
-use starlings_core::{discovery::node_at, prelude::*};
+use starlings_core::nodes::{self, note_held_back};
+use starlings_core::prelude::*;
 use starlings_runtime::service::RECHECK_INTERVAL;
 use tokio::time::{Instant, sleep};
 
@@ -39,15 +39,9 @@ pub(crate) async fn until_passed<F: Future<Output = Fallible>>(
 
 /// A node that cannot be reached still joins its peers by dialling them, so a rollout would continue until none is left to dial.
 async fn check_address(node: &Node, address: &str) -> Fallible {
-    let why = match node_at(node, address).await {
-        Ok(name) if name == *node.name() => return Ok(()),
-        Ok(name) => format!("{name} answers there"),
-        Err(why) => why,
-    };
-
-    let why = format!(
-        "this node cannot reach itself at {address} ({why}): correct STARLINGS_ADVERTISE or STARLINGS_LISTEN"
-    );
-    note_held_back(node, NotWorkingKind::Alone, &why);
-    Err(why.into())
+    let outcome = nodes::check_address(node, address).await;
+    if let Err(why) = &outcome {
+        note_held_back(node, why.kind(), &why.to_string());
+    }
+    Ok(outcome?)
 }

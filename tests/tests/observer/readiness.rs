@@ -120,6 +120,23 @@ async fn a_node_waits_for_a_silent_peer_and_stays_ready_when_it_has_gone() {
     assert_eq!((ready().0, node.check_working()), (200, Ok(())));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn over_tls_the_earlier_of_two_processes_with_one_name_is_not_ready() {
+    let (pipe, addresses) = (tls(), [free_address(), free_address()]);
+    let found = format!("hosts:{},{}", addresses[0], addresses[1]);
+    let replica = |index: usize| {
+        pod("a@h", OLD).pipe(pipe.clone()).listen(addresses[index].to_string()).discover(&found)
+    };
+    let earlier = replica(0).start().await.unwrap();
+    let later = replica(1).start().await.unwrap();
+    until(|| later.check_working().err(), Option::is_none);
+    until_held_back(&earlier, NotWorkingKind::Refused);
+
+    let observing = Observer::new("127.0.0.1:0").start(&earlier).await.unwrap();
+    let (status, body) = get(&observing.address().to_string(), "/health/ready");
+    assert!(status == 503 && body.contains("the same node name, a@h"), "{body}");
+}
+
 /// Starts a node that listens on `host`, and finds `found`. `PORT` stands for its own port.
 async fn on_all_addresses(host: &str, found: &str) -> Node {
     let port = free_address().port().to_string();

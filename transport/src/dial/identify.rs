@@ -1,74 +1,137 @@
-//! Asks which node listens at an address.
+//! Asks which process listens at an address.
+//!
+//! ```text
+//!   Hello(from this node, for a random name)  ───▶
+//!                                             ◀─── NotThisNode(the listener's name), or the random name from this process
+//!   only if that is this node's name:
+//!   Hello(from a random name, for this node)  ───▶
+//!                                             ◀─── Challenge(the listener's incarnation)
+//! ```
+//!
+//! No addresses are compared, so a node recognizes itself behind NAT or a proxy. Every release answers both hellos. No proof is
+//! sent, so a probe starts no session, and its answer is not authenticated.
 
 use std::sync::Arc;
 
-use starlings_runtime::NodeId;
+use starlings_runtime::{Incarnation, NodeId, NodeIdError, NodeInstance};
 use tokio::time::timeout;
 
-use crate::greet::{self, Expect};
+use crate::greet;
 use crate::hub::Hub;
-use crate::pipe::DialError;
-use crate::proto::handshake::{Claim, Dialler, Failure, Output};
+use crate::pipe::{Connection, DialError};
+use crate::proto::handshake::{Claim, Dialler, Failure, Party, probe_name};
 use crate::receiver::Receiver;
-use crate::wire::{self, CONTROL_LANE, Refusal};
+use crate::wire::{self, CONTROL_LANE, Handshake, Refusal};
 
-/// Asks for a node that does not exist, so that the refusal names the node that listens. The answer is not
-/// authenticated.
+/// Who has answered a probe.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Responder {
+    /// The process that has sent the probe.
+    ThisProcess,
+    /// Another process with this node's name.
+    Duplicate {
+        /// Whether it started after this one.
+        is_later: bool,
+    },
+    /// A node with another name.
+    Other(NodeId),
+}
+
+/// Why a probe has found no node.
+struct ProbeError {
+    why: String,
+    /// Whether the listener has refused this node because of its settings.
+    is_refusal: bool,
+}
+
 pub(crate) async fn identify<R: Receiver>(
     hub: Arc<Hub<R>>,
     address: String,
-) -> Result<NodeId, String> {
+) -> Result<Responder, String> {
     let limit = hub.settings.connect_timeout;
-    let (why, is_refusal) = match timeout(limit, ask(&hub, &address)).await {
+    let ProbeError { why, is_refusal } = match timeout(limit, probe(&hub, &address)).await {
         // This is no outcome for the address, since the cookies have not been compared.
-        Ok(Ok(Failure::Refused(Refusal::NotThisNode(it)) | Failure::OtherNode(it))) => {
-            return Ok(it);
-        }
-        Ok(Ok(failure)) => (failure.to_string(), failure.is_of_settings()),
-        Ok(Err(why)) => (why, false),
-        Err(_) => (format!("no answer within {limit:?}"), false),
+        Ok(Ok(responder)) => return Ok(responder),
+        Ok(Err(error)) => error,
+        Err(_) => ProbeError::of(format_args!("no answer within {limit:?}")),
     };
     hub.note_failure(&address, &why, is_refusal);
     Err(why)
 }
 
-/// Returns the answer to a hello, or why there was none.
-async fn ask<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Failure, String> {
-    let settings = &hub.settings;
-    let text = |error: std::io::Error| error.to_string();
-    let mut connection = settings.pipe.dial(address).await.map_err(|error| match error {
-        DialError::Unreachable(error) => error.to_string(),
-        DialError::BadAddress(why) | DialError::Handshake(why) => why,
-    })?;
-    let session = settings.random();
-    let nobody: NodeId = format!("{session:016x}@nowhere")
-        .parse()
-        .map_err(|error: starlings_runtime::NodeIdError| error.to_string())?;
-    let party = settings.party();
-    let claim = Claim {
-        peer: party.me.clone(),
-        session,
-        lost: None,
-        lane: CONTROL_LANE,
-        lanes: party.lanes,
-    };
-    let cookie = settings.cookie.clone();
-    let nonce = greet::nonce().map_err(text)?;
-    let mut dialler = Dialler::new(party, cookie, nobody, &claim, Vec::new(), nonce);
-    greet::send(&mut connection, dialler.hello()).await.map_err(text)?;
-    let bytes = greet::receive(&mut connection, Expect::Plain).await.map_err(text)?;
-    let mut outbox = Vec::new();
-    dialler.handle(wire::decode(&bytes), &mut outbox);
-    let Some(Output::Failed(failure)) = outbox.into_iter().next() else {
-        return Ok(Failure::Malformed);
-    };
+async fn probe<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Responder, ProbeError> {
+    let (me, pipe) = (&hub.settings.party.me, &hub.settings.pipe);
+    let session = hub.settings.random();
+    let nobody: NodeId = probe_name(session).parse().map_err(ProbeError::of::<NodeIdError>)?;
 
-    // A later dial cannot tell this from an address that has passed to another node.
-    if let Failure::Refused(Refusal::NotThisNode(node)) | Failure::OtherNode(node) = &failure
-        && *node != claim.peer.node
-        && let Some(why) = connection.mismatch(node)
-    {
-        hub.note_failure(address, &why, true);
+    let mut connection = pipe.dial(address).await?;
+    let name = match ask(hub, &mut connection, session, me.clone(), nobody.clone()).await? {
+        Some(Handshake::Refuse(Refusal::NotThisNode(name))) => name,
+        Some(Handshake::Challenge(challenge)) => challenge.listener.node,
+        answer => return Err(ProbeError::unexpected(answer)),
+    };
+    if name == nobody {
+        return Ok(Responder::ThisProcess);
     }
-    Ok(failure)
+    if name != me.node {
+        // A later dial cannot tell this from an address that has passed to another node.
+        if let Some(why) = connection.mismatch(&name) {
+            hub.note_failure(address, &why, true);
+        }
+        return Ok(Responder::Other(name));
+    }
+
+    connection = pipe.dial_beside(address, Some(&connection.remote_address)).await?;
+    let alias = NodeInstance { node: nobody, incarnation: Incarnation(0) };
+    let incarnation = match ask(hub, &mut connection, session, alias, name).await? {
+        Some(Handshake::Challenge(challenge)) => challenge.listener.incarnation,
+        answer => return Err(ProbeError::unexpected(answer)),
+    };
+    // A load balancer may have led the second connection to this process.
+    if incarnation == me.incarnation {
+        return Ok(Responder::ThisProcess);
+    }
+    hub.report_duplicate(incarnation, address);
+    Ok(Responder::Duplicate { is_later: incarnation > me.incarnation })
+}
+
+/// Sends a hello, and returns the answer, or `None` if that does not decode.
+async fn ask<R: Receiver>(
+    hub: &Hub<R>,
+    connection: &mut Connection,
+    session: u64,
+    sender: NodeInstance,
+    wanted: NodeId,
+) -> Result<Option<Handshake>, ProbeError> {
+    let party = Party { me: sender.clone(), ..hub.settings.party() };
+    let claim = Claim { peer: sender, session, lost: None, lane: CONTROL_LANE, lanes: party.lanes };
+    let cookie = hub.settings.cookie.clone();
+    let dialler = Dialler::new(party, cookie, wanted, &claim, Vec::new(), hub.probe_nonce());
+    let bytes = greet::ask(connection, dialler.hello()).await.map_err(ProbeError::of)?;
+    Ok(wire::decode(&bytes))
+}
+
+impl ProbeError {
+    fn of<E: std::fmt::Display>(cause: E) -> Self {
+        Self { why: cause.to_string(), is_refusal: false }
+    }
+
+    fn unexpected(answer: Option<Handshake>) -> Self {
+        let failure = if let Some(Handshake::Refuse(refusal)) = answer {
+            Failure::Refused(refusal)
+        } else {
+            Failure::Malformed
+        };
+        Self { why: failure.to_string(), is_refusal: failure.is_of_settings() }
+    }
+}
+
+impl From<DialError> for ProbeError {
+    fn from(error: DialError) -> Self {
+        match error {
+            DialError::Unreachable(error) => Self::of(error),
+            DialError::BadAddress(why) | DialError::Handshake(why) => Self::of(why),
+        }
+    }
 }

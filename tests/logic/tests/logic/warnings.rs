@@ -1,6 +1,7 @@
 //! What goes wrong without a crash is named in the log and in the reports, and a correct program causes no warning.
 
 mod cut_links;
+mod duplicates;
 mod exits;
 mod links;
 mod unhandled;

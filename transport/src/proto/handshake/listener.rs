@@ -6,7 +6,7 @@ use crate::wire::{
     PROOF_BYTES, Refusal, Versions, service_lanes,
 };
 
-use super::{Claim, Failure, Output, Party, agreement};
+use super::{Claim, Failure, Output, Party, agreement, probe_name};
 
 /// One accepted connection.
 #[derive(Debug)]
@@ -105,6 +105,10 @@ impl Listener {
         let Some(version) = self.me.versions.common(hello.preamble.versions()) else {
             return self.refuse_version(outbox);
         };
+        // This process's own probe gets its random name back, which tells it from other processes with this node's name.
+        if hello.dialler == self.me.me && hello.wanted.as_str() == probe_name(hello.session) {
+            return refuse(Refusal::NotThisNode(hello.wanted), outbox);
+        }
         if hello.wanted != self.me.me.node || hello.dialler.node == self.me.me.node {
             return refuse(Refusal::NotThisNode(self.me.me.node.clone()), outbox);
         }
