@@ -4,9 +4,11 @@
 mod worker;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use starlings::prelude::*;
+use starlings::supervision::Backoff;
 use worker::{COOKIE, Worker};
 
 /// Prints a range of frames, and removes from it those that are done.
@@ -33,10 +35,11 @@ async fn main() -> anyhow::Result<()> {
         let (name, address) = host.split_once('=').context("usage: farm NAME=ADDRESS...")?;
         node.connect_to(name).at(address).await?;
     }
+    let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
     let (mut farm, mut scenes) = (Supervisor::one_for_one(), tokio::task::JoinSet::new());
     for scene in 0..4 {
         let child = spec_on::<Worker>(Placement::Spread, ()).id(format!("worker {scene}"));
-        let (child, worker) = child.with_ref(&node);
+        let (child, worker) = child.backoff(backoff).with_ref(&node);
         farm = farm.child(child);
         scenes.spawn(render(worker, 30 * scene..30 * (scene + 1)));
     }
