@@ -15,7 +15,7 @@
 //! |---|---|---|
 //! | `/` | the dashboard page, without data | clients on this machine; all clients if a token was set |
 //! | `/api/report` | the reports of all nodes as JSON | the same clients, if they send the token |
-//! | `/metrics` | this node's metrics, in Prometheus' text format | all clients |
+//! | `/metrics` | this node's metrics and those of [`Observer::metrics`], in Prometheus' text format | all clients |
 //! | `/health/startup`, `/health/live`, `/health/ready` | 200 or 503, with the reason | all clients |
 //!
 //! The server is read-only. It runs on its own thread, so it responds even while the program is blocked.

@@ -50,7 +50,7 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
-        let probes = service.start_probes().await?;
+        let probes = service.start_probes(&mut runner).await?;
         let starting = async {
             if let Some(url) = settings.copy_target() {
                 match copying::run(runner.has_jobs_in_postgres, &node, settings, url).await? {}
@@ -90,18 +90,20 @@ impl Service<'_> {
         (grace * 9 / 10).saturating_sub(self.process.elapsed())
     }
 
-    async fn start_probes(&self) -> Fallible<Option<Observing>> {
+    async fn start_probes(&self, runner: &mut Runner) -> Fallible<Option<Observing>> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
         let check = "the service has started and awaits `stop` (until then, see its log)";
+        let node = self.node.clone();
+        let works = move || node.check_working().is_ok();
+        let observer = Observer::new(address);
         let observer = if self.settings.copy_target().is_some() {
             // A failing startup probe would have a long copy killed.
-            Observer::new(address).ready("STARLINGS_COPY_TO is unset", || false)
+            observer.ready("STARLINGS_COPY_TO is unset", || false)
         } else {
-            Observer::new(address).startup(check, move || *is_serving.borrow())
+            let observer = observer.startup(check, move || *is_serving.borrow());
+            runner.prepare_observer(observer.ready("the node works", works), self.node)
         };
-        let node = self.node.clone();
-        let observer = observer.ready("the node works", move || node.check_working().is_ok());
         let token = self.settings.value("OBSERVER_TOKEN");
         let observing = observer.token_or_random(token).start(self.node).await?;
 

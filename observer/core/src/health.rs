@@ -12,8 +12,6 @@
 //!
 //! A node that was ready unless it knew of a fault would let a rollout with a wrong cookie replace every pod.
 
-use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -22,8 +20,10 @@ use prometheus_client::metrics::histogram::Histogram;
 use starlings_core::Node;
 use starlings_core::inspection::Escaped;
 use starlings_core::nodes::NotWorkingKind;
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use starlings_core::runtime::service::LogRate;
+use tokio::time::Instant;
+
+use crate::callback::{Callback, Failure};
 
 /// How long the program may block all its threads and still count as alive. This is generous because a restart loses
 /// its state.
@@ -47,14 +47,8 @@ pub(crate) struct Probes {
     pub(crate) live_within: Duration,
 }
 
-/// A health check that the program supplied. Probes that overlap share one call of it, so they do not wait for each
-/// other, and a hung check occupies only one thread.
-pub(crate) struct Check {
-    name: String,
-    holds: Arc<dyn Fn() -> bool + Send + Sync>,
-    /// The result of the latest call. Its sender is dropped when that call returns or panics.
-    latest: Mutex<Option<watch::Receiver<Option<bool>>>>,
-}
+/// A health check that the program supplied.
+pub(crate) type Check = Callback<bool>;
 
 #[derive(Debug)]
 pub(crate) struct Health {
@@ -67,45 +61,6 @@ pub(crate) struct Health {
     started: Mutex<Option<Instant>>,
     has_joined: AtomicBool,
     is_withdrawn: AtomicBool,
-}
-
-impl Check {
-    pub(crate) fn new(name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        Self { name: name.to_owned(), holds: Arc::new(holds), latest: Mutex::default() }
-    }
-
-    /// Starts the check unless it is running, and returns a future of its outcome.
-    fn start(&self) -> impl Future<Output = Result<(), String>> {
-        let mut result = self.join_or_call();
-        let deadline = Instant::now() + CHECK_TIME_MAX;
-        async move {
-            let why = match timeout_at(deadline, result.wait_for(Option::is_some)).await {
-                Ok(Ok(holds)) if *holds == Some(true) => return Ok(()),
-                Ok(Ok(_)) => "has failed",
-                Ok(Err(_)) => "has panicked",
-                Err(_) => "did not finish in time",
-            };
-            Err(format!("the health check \"{}\" {why}", Escaped(&self.name)))
-        }
-    }
-
-    fn join_or_call(&self) -> watch::Receiver<Option<bool>> {
-        let mut latest = self.latest.lock();
-        latest.take_if(|result| result.borrow().is_some() || result.has_changed().is_err());
-        let call = || {
-            let (sender, result) = watch::channel(None);
-            let holds = Arc::clone(&self.holds);
-            tokio::task::spawn_blocking(move || sender.send_replace(Some(holds())));
-            result
-        };
-        latest.get_or_insert_with(call).clone()
-    }
-}
-
-impl fmt::Debug for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Check").field(&self.name).finish()
-    }
 }
 
 impl Health {
@@ -150,7 +105,7 @@ impl Health {
 
     pub(crate) async fn startup(&self) -> Result<(), String> {
         if self.started.lock().is_none() {
-            run_checks(&self.probes.startup).await.map_err(|why| self.with_cause(why))?;
+            self.run_checks(&self.probes.startup).await?;
             self.started.lock().get_or_insert_with(Instant::now);
         }
         Ok(())
@@ -181,7 +136,35 @@ impl Health {
                 Ok(()) | Err(_) => self.has_joined.store(true, Ordering::Relaxed),
             }
         }
-        run_checks(&self.probes.ready).await.map_err(|why| self.with_cause(why))
+        self.run_checks(&self.probes.ready).await
+    }
+
+    /// Runs checks concurrently, and returns the error of the first in the list that fails.
+    async fn run_checks(&self, checks: &[Check]) -> Result<(), String> {
+        let calls: Vec<_> = checks.iter().map(|check| check.start(CHECK_TIME_MAX)).collect();
+        for (name, call) in checks.iter().map(Check::name).zip(calls) {
+            let why = match call.await {
+                Ok(true) => continue,
+                Ok(false) => "has failed",
+                Err(Failure::TimedOut) => "did not finish in time",
+                Err(Failure::Panicked { message }) => {
+                    self.log_panic(name, &message);
+                    "has panicked"
+                }
+            };
+            return Err(self.with_cause(format!("the health check \"{}\" {why}", Escaped(name))));
+        }
+        Ok(())
+    }
+
+    /// The message stays out of the probe's response, because it may contain a secret, and any client can read that response.
+    fn log_panic(&self, check: &str, message: &str) {
+        if let Some(line) = self.node.admit_log_line(LogRate::CONDITION, "check panicked", check) {
+            tracing::warn!(
+                node = %self.node.name(), check = %Escaped(check), reason = %Escaped(message),
+                omitted = line.omitted, "a health check has panicked"
+            );
+        }
     }
 
     /// Adds why the node is held back, which a check cannot say.
@@ -191,12 +174,4 @@ impl Health {
             None => failure,
         }
     }
-}
-
-/// Runs checks concurrently, and returns the error of the first in the list that fails.
-async fn run_checks(checks: &[Check]) -> Result<(), String> {
-    for outcome in checks.iter().map(Check::start).collect::<Vec<_>>() {
-        outcome.await?;
-    }
-    Ok(())
 }

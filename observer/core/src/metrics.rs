@@ -1,8 +1,10 @@
-//! The metrics of this node, which are columns of its reports under Prometheus-style names.
+//! The metrics of this node, which are columns of its reports under Prometheus-style names, followed by the program's.
 //!
 //! No label holds a pid, a key, a registered name or the text of a reason, so the number of series stays small.
 
 mod catalog;
+mod exposition;
+mod program;
 mod timings;
 
 use std::borrow::Cow;
@@ -19,6 +21,7 @@ use starlings_core::runtime::ordered::OrdMap;
 
 use self::catalog::Aggregation::{By, Count, Greatest, Labelled, Sum, Topic, Unless};
 use self::catalog::{KINDS, METRICS, Metric};
+pub(crate) use self::program::Sources;
 use crate::answers::{ASK_TIME_MAX, Answers};
 use crate::health::Health;
 
@@ -37,7 +40,12 @@ struct Scrape {
     held_back: Option<NotWorkingKind>,
 }
 
-pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
+pub(crate) async fn text(answers: &Answers, health: &Health, sources: &Sources) -> String {
+    let (own, added) = tokio::join!(text_of_node(answers, health), sources.text(answers.node()));
+    own + added.as_str()
+}
+
+async fn text_of_node(answers: &Answers, health: &Health) -> String {
     let me = answers.node().name();
     let mut asked = OrdMap::new();
     for report in METRICS.iter().map(|metric| metric.report).chain([timings::REPORT]) {

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::access::{Access, TOKEN_BYTES_MIN, Token};
 use crate::answers::Answers;
 use crate::health::{Check, Health, LIVE_WITHIN_DEFAULT, Probes};
+use crate::metrics::Sources;
 #[cfg(feature = "net")]
 use crate::outside::Outside;
 use crate::port::Port;
@@ -32,6 +33,7 @@ pub struct Observer {
     token: Option<Token>,
     hosts: Vec<String>,
     probes: Probes,
+    sources: Sources,
     is_outside: bool,
 }
 
@@ -77,7 +79,8 @@ impl Observer {
         let probes =
             Probes { startup: Vec::new(), ready: Vec::new(), live_within: LIVE_WITHIN_DEFAULT };
         let token = std::env::var_os(TOKEN_VARIABLE).map(|it| Token::of(&it.to_string_lossy()));
-        Self { address: address.into(), token, hosts: Vec::new(), probes, is_outside: false }
+        let (hosts, sources) = Default::default();
+        Self { address: address.into(), token, hosts, probes, sources, is_outside: false }
     }
 
     /// Sets the secret token that the dashboard requires, and allows clients on other machines to open the dashboard.
@@ -108,7 +111,8 @@ impl Observer {
 
     /// Adds a check to the startup probe, `/health/startup`. Once all startup checks have passed, they are not run again.
     ///
-    /// Each check runs on a thread for blocking work. A check fails if it panics, or takes more than 500 ms.
+    /// Each check runs on a thread for blocking work. A check fails if it panics, or takes more than 500 ms. The probe
+    /// then names the check, and a panic's message is logged. A check that hangs is not called again until it returns.
     pub fn startup(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.startup.push(Check::new(name, holds));
         self
@@ -128,6 +132,30 @@ impl Observer {
     /// while `Tables::check_ready` does. Probes that overlap share one call of a check.
     pub fn ready(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.ready.push(Check::new(name, holds));
+        self
+    }
+
+    /// Adds the program's own metrics to `/metrics`, so that Prometheus needs only one target for the process.
+    ///
+    /// On each scrape, `text` returns metrics in Prometheus' text format, as a client library writes them. They follow
+    /// the node's own metrics, and get no label `node`. The final newline is optional. OpenMetrics is accepted too, and loses its
+    /// `# EOF`, units and exemplars. The function runs like the checks of [`Observer::startup`], so it may block.
+    ///
+    /// The whole text is left out of a scrape if:
+    ///
+    /// - the function panics, takes more than 2 s, or returns more than 8 MiB;
+    /// - a line is malformed, or repeats a series, a `HELP` line or a `TYPE` line;
+    /// - a metric's name begins with `starlings_`, or is used by a function that was added earlier.
+    ///
+    /// The node then logs the cause under `name`, and reports the error `ProgramMetricsMissing`. All other metrics are still
+    /// served, and the probes are not affected.
+    #[doc(alias("custom metrics", "registry", "collector"))]
+    pub fn metrics(
+        mut self,
+        name: &str,
+        text: impl Fn() -> String + Send + Sync + 'static,
+    ) -> Self {
+        self.sources.add(name, text);
         self
     }
 
@@ -153,12 +181,13 @@ impl Observer {
     /// # Errors
     /// Any [`ObserverError`].
     pub async fn start(self, node: &Node) -> Result<Observing, ObserverError> {
-        let Self { address, token, hosts, probes, is_outside } = self;
+        let Self { address, token, hosts, probes, sources, is_outside } = self;
         let access = Access::new(token, hosts)?;
         let site = Arc::new(Site {
             access,
             answers: Answers::new(node, is_outside),
             health: Health::new(node, probes),
+            sources,
             #[cfg(feature = "net")]
             outside: Outside::default(),
             stopped: Notify::new(),
@@ -249,13 +278,15 @@ impl Observing {
 
     /// Returns the text that `/metrics` serves to Prometheus, so that a program can append it to its own metrics endpoint.
     ///
-    /// Every series has the label `node`. Other labels keep their 50 largest series, and the first 200 methods; the rest
+    /// The text includes the metrics that were added with [`Observer::metrics`].
+    ///
+    /// Each series of the node has the label `node`. Other labels keep their 50 largest series, and the first 200 methods; the rest
     /// are summed as `other`. Metrics that visit every actor are refreshed less often on a large node, but at least every
     /// two minutes. After each scrape, the first 256 runs of a method are all timed, and later ones are sampled. A call is
     /// timed until its caller takes the outcome or drops the call. All `#[info]` methods of a type appear as `(events)`,
     /// and an actor without the macro has the one method `handle`.
     pub async fn metrics(&self) -> String {
-        crate::metrics::text(&self.site.answers, &self.site.health).await
+        self.site.metrics().await
     }
 
     /// Stops the observer. Its port is closed shortly afterwards.

@@ -31,12 +31,17 @@ pub(crate) struct Site {
     pub(crate) access: Access,
     pub(crate) answers: Answers,
     pub(crate) health: Health,
+    pub(crate) sources: metrics::Sources,
     #[cfg(feature = "net")]
     pub(crate) outside: Outside,
     pub(crate) stopped: Notify,
 }
 
 impl Site {
+    pub(crate) async fn metrics(&self) -> String {
+        metrics::text(&self.answers, &self.health, &self.sources).await
+    }
+
     pub(crate) async fn answer(&self, caller: IpAddr, request: &Parts) -> Response {
         let head = |name: HeaderName| request.headers.get(name).map(HeaderValue::as_bytes);
         if request.method != Method::GET && request.method != Method::HEAD {
@@ -52,9 +57,7 @@ impl Site {
             _ if !self.access.allows_host(caller, head(header::HOST)) => {
                 text(StatusCode::FORBIDDEN, FOREIGN_HOST)
             }
-            "/metrics" => {
-                body(StatusCode::OK, METRICS, metrics::text(&self.answers, &self.health).await)
-            }
+            "/metrics" => body(StatusCode::OK, METRICS, self.metrics().await),
             "/" | "/api/report" if !self.access.allows_page(caller) => {
                 text(StatusCode::FORBIDDEN, OTHER_MACHINE)
             }

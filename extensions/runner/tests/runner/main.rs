@@ -8,6 +8,7 @@ mod check;
 mod common;
 mod deployments;
 mod lifecycle;
+mod observer;
 mod procedures;
 mod programs;
 mod recovery;
