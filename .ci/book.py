@@ -54,7 +54,9 @@ def as_markdown(file, linked):
     """A page as it is, a folder as a list of its files, and any other file as a listing."""
     path = ROOT / file
     if path.is_dir():
-        entries = (f"- [{entry.name}]({path.name}/{entry.name})\n" for entry in sorted(path.iterdir()))
+        # Whoever has run the lobby's Compose file has a cookie in `secrets`.
+        names = sorted(entry.name for entry in path.iterdir() if entry.name != "secrets")
+        entries = (f"- [{name}]({path.name}/{name})\n" for name in names)
         return relink(file, f"# {file}\n\n{''.join(entries)}", linked)
     text = path.read_text(encoding="utf-8")
     if path.suffix == ".md":

@@ -11,10 +11,13 @@ use starlings::until;
 use starlings_fixtures::{DEADLINE, free_address, send_signal, skip};
 use tokio::time::Instant;
 
+use self::containers::{Containers, ip};
 use crate::binary::starlings;
 use crate::shell::{COOKIE, Shell};
 
+mod containers;
 mod dns;
+mod dnsmasq;
 mod kubernetes;
 
 /// A port that nobody listens on.
@@ -183,28 +186,7 @@ fn a_name_of_the_dns_is_looked_up() {
     assert_eq!(known[0]["error"], json!(null));
 }
 
-/// Three network namespaces on one bridge, like containers. They are deleted on drop.
-struct Containers(Vec<String>);
-
 impl Containers {
-    fn start() -> Result<Self, String> {
-        let id = std::process::id();
-        let containers = Self((0..4).map(|at| format!("starlings-{id}-{at}")).collect());
-        let bridge = &containers.0[0];
-        ip(&format!("netns add {bridge}"))?;
-        ip(&format!("-n {bridge} link add bridge type bridge"))?;
-        ip(&format!("-n {bridge} link set bridge up"))?;
-        for (at, name) in containers.0.iter().enumerate().skip(1) {
-            ip(&format!("netns add {name}"))?;
-            ip(&format!("link add eth netns {name} type veth peer name c{at} netns {bridge}"))?;
-            ip(&format!("-n {bridge} link set c{at} master bridge up"))?;
-            ip(&format!("-n {name} address add 10.214.0.{at}/24 dev eth"))?;
-            ip(&format!("-n {name} link set lo up"))?;
-            ip(&format!("-n {name} link set eth up"))?;
-        }
-        Ok(containers)
-    }
-
     /// A node that listens on all interfaces of its container.
     fn node(&self, at: usize, options: &[&str]) -> Shell {
         let mut command = Command::new("ip");
@@ -215,27 +197,12 @@ impl Containers {
     }
 }
 
-impl Drop for Containers {
-    fn drop(&mut self) {
-        for name in &self.0 {
-            let _ = ip(&format!("netns del {name}"));
-        }
-    }
-}
-
-fn ip(words: &str) -> Result<(), String> {
-    let output = Command::new("ip").args(words.split(' ')).output();
-    let output = output.map_err(|error| format!("ip: {error}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("ip {words}: {said}")) }
-}
-
 /// Goal: nodes that listen on all interfaces all find each other, by the address of one of them or by multicast.
 // promise: node.anywhere: Two nodes that listen on all interfaces (`0.0.0.0`) find each other through a third node that
 // they both know.
 #[test]
 fn nodes_in_containers_become_one_mesh() {
-    let containers = match Containers::start() {
+    let containers = match Containers::start(|at| format!("10.214.0.{at}/24")) {
         Ok(containers) => containers,
         Err(why) => return skip(format!("no network namespaces here: {why}")),
     };

@@ -7,7 +7,7 @@ use starlings_fixtures::free_address;
 use tempfile::TempDir;
 
 use crate::programs::Process;
-use crate::{http, local, until};
+use crate::{http, local, metrics, until};
 
 pub const NODES: [u16; 3] = [0, 1, 2];
 const TOKEN: &str = "the-token-of-the-observer";
@@ -80,16 +80,8 @@ impl Cluster {
         format!("http://{}/#token={TOKEN}", self.address(3))
     }
 
-    /// The sum of the values of a node's metric whose labels contain `label`.
     pub fn metric(&self, node: u16, name: &str, label: &str) -> u64 {
-        let scrape = || http::get(&self.address(3 + node), "/metrics");
-        let (_, text) = until(scrape, |(code, _)| *code == 200);
-
-        let name = format!("starlings_{name}");
-        let is_wanted =
-            |line: &&str| line.split([' ', '{']).next() == Some(&name) && line.contains(label);
-        let values = text.lines().filter(is_wanted).map(|line| line.rsplit(' ').next().unwrap());
-        values.map(|value| value.parse::<f64>().unwrap() as u64).sum()
+        metrics::sum(&self.address(3 + node), name, label)
     }
 
     pub fn has_made_files(&self) -> bool {

@@ -7,6 +7,13 @@
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/browser.rs"]
 mod browser;
+#[cfg(target_os = "linux")]
+#[path = "../../../../tests/tests/it/discovery/containers.rs"]
+mod containers;
+#[cfg(target_os = "linux")]
+#[expect(dead_code, reason = "the tests of discovery use the rest")]
+#[path = "../../../../tests/tests/it/discovery/dnsmasq.rs"]
+mod dnsmasq;
 #[path = "../../src/local.rs"]
 mod local;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
@@ -16,10 +23,13 @@ mod programs;
 mod bot;
 mod client;
 mod cluster;
+#[cfg(target_os = "linux")]
+mod compose;
 mod crowd;
 mod faults;
 mod haproxy;
 mod launcher;
+mod metrics;
 mod page;
 mod proxy;
 mod requests;

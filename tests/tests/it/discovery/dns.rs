@@ -2,80 +2,19 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
-use std::os::unix::process::CommandExt as _;
+use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::json;
 use starlings::discovery::StrategyStatus;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, skip};
-use tempfile::TempDir;
-use tokio::time::Instant;
 
+use super::dnsmasq::Dnsmasq;
 use super::{Containers, free, ip, start};
 use crate::binary::starlings;
 use crate::shell::{COOKIE, Shell};
-
-/// A DNS server that serves the addresses in a hosts file.
-struct Dnsmasq {
-    child: Child,
-    folder: TempDir,
-    address: String,
-}
-
-impl Dnsmasq {
-    fn is_here() -> bool {
-        let is_here =
-            Command::new("dnsmasq").arg("--version").stdout(Stdio::null()).status().is_ok();
-        if !is_here {
-            skip("there is no dnsmasq here");
-        }
-        is_here
-    }
-
-    /// `None` if the program is missing.
-    fn start(hosts: &str, options: &[&str]) -> Option<Self> {
-        if !Self::is_here() {
-            return None;
-        }
-        let dns = Self::start_by(Command::new("dnsmasq"), free(), hosts, options);
-        let deadline = Instant::now() + DEADLINE;
-        while TcpStream::connect(&dns.address).is_err() {
-            assert!(Instant::now() < deadline, "dnsmasq does not answer");
-            std::thread::yield_now();
-        }
-        Some(dns)
-    }
-
-    fn start_by(mut command: Command, address: String, hosts: &str, options: &[&str]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let (ip, port) = address.split_once(':').unwrap();
-        fs::write(folder.path().join("hosts"), hosts).unwrap();
-        command.args(["--keep-in-foreground", "--conf-file=/dev/null", "--bind-interfaces"]);
-        command.args(["--no-resolv", "--no-hosts", "--local-ttl=1", "--pid-file="]);
-        command.arg(format!("--listen-address={ip}")).arg(format!("--port={port}"));
-        command.arg(format!("--addn-hosts={}", folder.path().join("hosts").display()));
-        let child = command.args(options).stderr(Stdio::null()).process_group(0).spawn().unwrap();
-        Self { child, folder, address }
-    }
-
-    fn set(&self, hosts: &str) {
-        fs::write(self.folder.path().join("hosts"), hosts).unwrap();
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-HUP", &pid]).status().unwrap().success());
-    }
-}
-
-impl Drop for Dnsmasq {
-    fn drop(&mut self) {
-        // dnsmasq forks for each TCP connection, and those processes would go on answering.
-        let _ =
-            Command::new("kill").args(["-KILL", "--", &format!("-{}", self.child.id())]).status();
-        let _ = self.child.wait();
-    }
-}
 
 /// Goal: three processes find each other with only a DNS name. One is killed, and is found again at another address.
 // promise: node.discovery
