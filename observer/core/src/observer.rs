@@ -113,6 +113,7 @@ impl Observer {
     ///
     /// Each check runs on a thread for blocking work. A check fails if it panics, or takes more than 500 ms. The probe
     /// then names the check, and a panic's message is logged. A check that hangs is not called again until it returns.
+    /// To call an actor from a check, use `tokio::runtime::Handle::current().block_on`.
     pub fn startup(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.startup.push(Check::new(name, holds));
         self

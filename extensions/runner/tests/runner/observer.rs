@@ -8,9 +8,10 @@ use starlings_fixtures::http::{get, statuses};
 use starlings_fixtures::polling::until;
 use starlings_fixtures::{simulate, skip};
 use starlings_runner::Runner;
+use tokio::runtime::Handle;
 
 use crate::common::Service;
-use crate::shop::shop;
+use crate::shop::{Printer, shop};
 
 const ERRORS: &str = "kind=\"ProgramMetricsMissing\"";
 
@@ -20,8 +21,12 @@ pub(crate) fn runner() -> Runner {
         let printers = move || u8::from(node.whereis("printer").is_some());
         observer.metrics("printers", move || format!("shop_printers {}", printers()))
     });
-    first.configure_observer(|observer, _| {
-        observer.ready("paper", || obey("check") != "fail").metrics("orders", || obey("orders"))
+    first.configure_observer(|observer, node| {
+        let printer = node.get::<Printer>("printer");
+        let answers = move || Handle::current().block_on(async { printer.label().await.is_ok() });
+        let observer =
+            observer.ready("paper", || obey("check") != "fail").ready("printer", answers);
+        observer.metrics("orders", || obey("orders"))
     })
 }
 
@@ -113,8 +118,9 @@ async fn faulty_metrics_are_left_out_alone_and_the_log_names_the_cause() {
 fn a_simulated_service_starts_no_observer() {
     simulate(async |world| {
         let service = || shop().without_store().configure_observer(|_, _| panic!("an observer"));
-        let [node] = world.start(["a"], async |builder| service().start_on(builder).await).await?;
+        let started =
+            world.start(["a"], async move |builder| service().start_on(builder).await).await;
+        let [node] = started.unwrap();
         assert!(node.whereis("printer").is_some());
-        Ok(())
     });
 }
