@@ -18,8 +18,29 @@ use crate::reason::ExitReason;
 #[derive(Debug)]
 pub struct Returned<'a, T>(pub &'a T);
 
-/// The usual type of a boxed error.
-type Boxed = Box<dyn Error + Send + Sync>;
+/// A boxed error. It does not implement `Error` itself, so `From` cannot convert it.
+pub trait BoxedError {
+    /// Returns an exit reason with the text of the error and its sources.
+    fn to_reason(&self) -> ExitReason;
+}
+
+impl BoxedError for Box<dyn Error + Send + Sync> {
+    fn to_reason(&self) -> ExitReason {
+        ExitReason::with_sources(self.to_string(), self.source())
+    }
+}
+
+impl BoxedError for Box<dyn Error + Send> {
+    fn to_reason(&self) -> ExitReason {
+        ExitReason::with_sources(format!("{self:#}"), self.source())
+    }
+}
+
+impl BoxedError for Box<dyn Error> {
+    fn to_reason(&self) -> ExitReason {
+        ExitReason::with_sources(format!("{self:#}"), self.source())
+    }
+}
 
 /// The conversion that leaves the value unchanged.
 #[derive(Debug)]
@@ -56,20 +77,8 @@ impl WithCauses {
     ///
     /// # Errors
     /// Fails if `outcome` is an error.
-    pub fn take<T>(self, outcome: Result<T, Boxed>) -> Result<T, ExitReason> {
-        outcome.map_err(|error| {
-            let mut text = error.to_string();
-            let mut cause = error.source();
-            while let Some(error) = cause {
-                // Many errors already include their cause in their own text.
-                let more = error.to_string();
-                if !text.contains(&more) {
-                    text = format!("{text}: {more}");
-                }
-                cause = error.source();
-            }
-            ExitReason::error(text)
-        })
+    pub fn take<T, E: BoxedError>(self, outcome: Result<T, E>) -> Result<T, ExitReason> {
+        outcome.map_err(|error| error.to_reason())
     }
 }
 
@@ -81,7 +90,7 @@ pub trait HasCauses {
     }
 }
 
-impl<T> HasCauses for &&&Returned<'_, Result<T, Boxed>> {}
+impl<T, E: BoxedError> HasCauses for &&&Returned<'_, Result<T, E>> {}
 
 /// Matches results whose error is an [`ExitReason`], or converts into one.
 pub trait HasReason {

@@ -58,6 +58,16 @@ impl Failing {
     }
 
     #[cast]
+    fn boxed_locally(&mut self) -> Result<(), Box<dyn Error>> {
+        Err(boxed())
+    }
+
+    #[cast]
+    fn converted(&mut self) -> Result<(), ExitReason> {
+        Err(Outer(fmt::Error).into())
+    }
+
+    #[cast]
     fn reason(&mut self) -> Result<(), ExitReason> {
         Err(ExitReason::custom("kind", "message"))
     }
@@ -82,10 +92,13 @@ impl Failing {
 #[tokio::test(start_paused = true)]
 async fn a_handler_that_fails_stops_the_actor_with_its_error() {
     type Fail = fn(&Node, &Pid<Failing>);
-    let table: [(Fail, ExitReason); 7] = [
+    let outer = || ExitReason::error(format!("outer: {}", fmt::Error));
+    let table: [(Fail, ExitReason); 9] = [
         (|_, pid| pid.text().unwrap(), ExitReason::error("text")),
         (|_, pid| pid.anyhow().unwrap(), ExitReason::error(format!("context: {}", fmt::Error))),
-        (|_, pid| pid.boxed().unwrap(), ExitReason::error(format!("outer: {}", fmt::Error))),
+        (|_, pid| pid.boxed().unwrap(), outer()),
+        (|_, pid| pid.boxed_locally().unwrap(), outer()),
+        (|_, pid| pid.converted().unwrap(), outer()),
         (|_, pid| pid.reason().unwrap(), ExitReason::custom("kind", "message")),
         (|_, pid| pid.error().unwrap(), ExitReason::error(RegisterError::NoProc)),
         (|_, pid| drop(pid.later().send()), ExitReason::error("later")),
@@ -120,6 +133,8 @@ unborn! {
     Boxes(Boxed) boxed();
     Reason(ExitReason) ExitReason::Normal;
     Typed(RegisterError) RegisterError::NoProc;
+    Own(Outer) Outer(fmt::Error);
+    SendOnly(Box<dyn Error + Send>) Box::new(Outer(fmt::Error));
 }
 
 #[tokio::test(start_paused = true)]
@@ -131,6 +146,8 @@ async fn so_does_an_init() {
         node.spawn::<Boxes>(()).await.map(drop),
         node.spawn::<Reason>(()).await.map(drop),
         node.spawn::<Typed>(()).await.map(drop),
+        node.spawn::<Own>(()).await.map(drop),
+        node.spawn::<SendOnly>(()).await.map(drop),
     ];
     let reasons = [
         ExitReason::error("text"),
@@ -138,6 +155,57 @@ async fn so_does_an_init() {
         ExitReason::error(format!("outer: {}", fmt::Error)),
         ExitReason::Normal,
         ExitReason::error(RegisterError::NoProc),
+        ExitReason::error(format!("outer: {}", fmt::Error)),
+        ExitReason::error(format!("outer: {}", fmt::Error)),
     ];
     assert_eq!(failed, reasons.map(|reason| Err(SpawnError::InitFailed(reason))));
+}
+
+/// One error of a chain. It is its own source if `is_cycle` is set.
+#[derive(Debug)]
+struct Link {
+    text: String,
+    source: Option<Box<Self>>,
+    is_cycle: bool,
+}
+
+impl Link {
+    fn chain(texts: impl DoubleEndedIterator<Item = impl ToString>) -> Self {
+        let wrap = |source: Option<Self>, text: String| {
+            Some(Self { text, source: source.map(Box::new), is_cycle: false })
+        };
+        texts.map(|text| text.to_string()).rfold(None, wrap).unwrap()
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl Error for Link {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        if self.is_cycle { Some(self) } else { Some(self.source.as_deref()?) }
+    }
+}
+
+#[test]
+fn a_source_that_the_text_already_contains_is_not_repeated() {
+    let error = Link::chain(["cannot load: cannot read", "cannot read", "disk full"].into_iter());
+    assert_eq!(ExitReason::from(error), ExitReason::error("cannot load: cannot read: disk full"));
+}
+
+#[test]
+fn a_long_chain_of_sources_keeps_its_root_cause_and_a_cycle_ends() {
+    let reason = ExitReason::from(Link::chain(1000..2000));
+    let text = reason.message().unwrap();
+    assert!(text.starts_with("1000: 1001: ") && text.ends_with(": 1032: …: 1999"), "{text}");
+
+    let wordy = Link::chain((1000..2000).map(|number| number.to_string().repeat(100)));
+    assert_eq!(ExitReason::from(wordy).message().unwrap().len(), 4096);
+
+    let cycle = Link { text: "again".to_owned(), source: None, is_cycle: true };
+    let error = Link { text: "outer".to_owned(), source: Some(Box::new(cycle)), is_cycle: false };
+    assert_eq!(ExitReason::from(error), ExitReason::error("outer: again"));
 }
