@@ -8,7 +8,7 @@
 //!   signal ─▶ withdrawal ─▶ requests, and the node's drain ─▶ the reserve ─▶ deadline
 //! ```
 
-use std::{future::pending, panic::AssertUnwindSafe, time::Duration};
+use std::{future::pending, panic::AssertUnwindSafe, sync::OnceLock, time::Duration};
 
 use futures_util::FutureExt as _;
 use starlings_core::prelude::*;
@@ -26,9 +26,11 @@ struct Service<'a> {
     settings: &'a Settings,
     /// Whether the program has begun to await [`Stop`].
     is_serving: watch::Sender<bool>,
+    /// Why the top supervisor has exited, if that has failed the service.
+    tree_failure: OnceLock<String>,
 }
 
-/// Runs the service. Returns a failure that is not yet logged.
+/// Runs the service. Returns the failure with which the log must end.
 pub(crate) async fn run<F: Future<Output = ()>>(
     mut runner: Runner,
     process: &Process,
@@ -46,7 +48,8 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     };
     let _folder_lock = setup::lock_folder(settings);
     creation::warn(&node, settings, may_create);
-    let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
+    let (is_serving, tree_failure) = Default::default();
+    let service = Service { process, node: &node, settings, is_serving, tree_failure };
     // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
@@ -81,8 +84,17 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     }
     let time = if has_work { settings.grace } else { settings.grace / 6 };
     node.shutdown_within(service.time_to_deadline(time)).await;
-    let Some(phase) = node.late_phase().filter(|_| has_work) else { return Ok(()) };
-    Err(format!("the shutdown was cut off in the phase `{phase}`: raise the grace period").into())
+    if has_work && let Some(phase) = node.late_phase() {
+        process.fail(format_args!(
+            "the shutdown was cut off in the phase `{phase}`: raise the grace period"
+        ));
+    }
+
+    // The shutdown has logged since, and an operator reads the last line first.
+    match service.tree_failure.get() {
+        Some(why) => Err(why.as_str().into()),
+        None => Ok(()),
+    }
 }
 
 impl Service<'_> {
@@ -163,11 +175,15 @@ impl Service<'_> {
 
     /// Fails the process when the top supervisor exits. Never returns.
     async fn watch(&self, top: Pid<Supervisor>) -> Fallible {
-        let why =
-            format!("the top supervisor has exited: {}", self.node.monitor(&top).await.reason);
+        let reason = self.node.monitor(&top).await.reason;
+        let why = match self.node.why_given_up(top.any()) {
+            Some(cause) => format!("the top supervisor has exited: {reason}; {cause}"),
+            None => format!("the top supervisor has exited: {reason}"),
+        };
+
         // The node stops the tree at the moment when the program is cut off.
         if !(self.node.is_closing() && self.node.work_time_left().is_zero()) {
-            self.process.fail(why);
+            self.process.fail(self.tree_failure.get_or_init(|| why));
         }
         pending().await
     }

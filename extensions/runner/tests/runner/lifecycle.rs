@@ -200,7 +200,12 @@ async fn the_process_fails_when_the_supervisor_gives_up() {
     service.start(&[LONG_GRACE]).ready().await;
     request(service.http, "GET /jam").await.unwrap();
     service.exits(1, "the top supervisor has exited").await;
-    assert!(service.log().contains(SHUT_DOWN));
+    let log = service.log();
+    assert!(log.contains(SHUT_DOWN));
+
+    let last_line = log.lines().last().unwrap();
+    let cause = "exited: Shutdown; the restart limit was reached when the child";
+    assert!(last_line.contains(cause) && last_line.contains("exited with"), "{log}");
 }
 
 #[tokio::test]

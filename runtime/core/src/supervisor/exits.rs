@@ -136,14 +136,4 @@ impl Supervisor {
             "the child {child:?} is restarted even after a normal exit, so make it `transient` if it may finish"
         ))
     }
-
-    pub(super) fn log_giving_up(&self) {
-        let supervisor = self.reports.supervisor();
-        let advice = self.advice_on_normal_exits();
-        let advice = advice.as_deref();
-        tracing::warn!(node = %supervisor.node(), %supervisor, advice, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
-
-        let why = advice.unwrap_or("the children needed more restarts than allowed by `intensity`");
-        record_in_journal(supervisor, "GaveUp", "", &why);
-    }
 }

@@ -33,6 +33,10 @@ impl Supervisor {
             cx.node().note_passed_receivers(cx.pid().any(), passed);
         }
 
+        if let Some(refused) = self.driver.state.take_refused_restart() {
+            self.note_refused_restart(&refused, cx.node());
+        }
+
         // A singleton that has finished its work must not be started by another node.
         let finished = self.driver.state.take_finished_singletons();
         self.update_singletons(child, &finished);
@@ -55,6 +59,6 @@ impl Supervisor {
         // If this supervisor is itself a singleton, another node must take over. Its exit reason is `Shutdown`, which its
         // parent would otherwise take to mean that the work is finished.
         singletons::tell_parent_work_is_unfinished(cx);
-        self.log_giving_up();
+        self.log_giving_up(cx.node());
     }
 }

@@ -35,9 +35,39 @@ async fn restarts_and_starts_that_fail_are_logged_with_node_child_and_error() {
     let supervisor = format!("node=a@h supervisor={supervisor}");
     let gave_up =
         "supervisor gives up: its children needed more restarts than allowed by `intensity`";
-    assert_one(&listener, "WARN", gave_up, &supervisor);
+    assert_one(&listener, "WARN", gave_up, &of(" reason=init failed: Error: told to fail"));
     let end = format!("{supervisor} reason=Shutdown cause=Intensity");
     assert_one(&listener, "INFO", "supervisor exiting", &end);
+}
+
+/// Sequence: a dynamic supervisor removes its child as it gives up, and the supervisor above it gives up in turn.
+#[tokio::test(start_paused = true)]
+async fn supervisors_that_give_up_name_the_child_whose_failure_began_it() {
+    let (node, log, listener) = (node("a@h"), worker::Log::default(), Log::default());
+    let _listening = listener.listen();
+    let period = Duration::from_secs(60);
+    let pool = Supervisor::dynamic().intensity(0, period).name("pool").into_child("pool");
+    let top = Supervisor::one_for_one().intensity(0, period).child(pool);
+    let top = top.start(&node).await.unwrap();
+    let ended = node.monitor(&top);
+
+    let pool = node.named::<Supervisor>("pool").unwrap();
+    let job = pool.start_child(Plan::new("job\n", &log).child()).await.unwrap();
+    node.stop(&job, ExitReason::error("bad\ntariff"));
+    assert_eq!(ended.await.reason, ExitReason::Shutdown);
+
+    let cause =
+        r#"the restart limit was reached when the child "job\n" exited with Error: bad\ntariff"#;
+    let lines = lines_containing(&listener, "supervisor gives up");
+    let [of_pool, of_top] = &lines[..] else { panic!("{lines:#?}") };
+    assert!(of_pool.ends_with(r#"child="job\n" reason=Error: bad\ntariff"#), "{of_pool}");
+    assert!(of_top.ends_with(&format!("child=\"pool\" reason=Shutdown; {cause}")), "{of_top}");
+
+    let entries = node.journal().entries();
+    let gave_up = entries
+        .iter()
+        .find(|(_, entry)| entry.serial == Some(pool.any().serial()) && entry.kind == "GaveUp");
+    assert!(gave_up.unwrap().1.why.ends_with(cause));
 }
 
 #[tokio::test(start_paused = true)]
