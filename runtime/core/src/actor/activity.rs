@@ -12,6 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::actor::awaiting::Wait;
+use crate::diagnostics::handler_runs::{GuestRuns, HandlerRuns, HasGuestRuns};
 use crate::diagnostics::timings::{GOLDEN_STEP, Handles, MethodTimings, Sample, TypeTimings};
 use crate::lazy::Outlined;
 use crate::proto::splitmix::splitmix64;
@@ -22,10 +23,15 @@ const IDLE: u16 = u16::MAX;
 const INIT: u16 = u16::MAX - 1;
 const GATE: u16 = u16::MAX - 2;
 
+/// Multiplying by this divides by [`GOLDEN_STEP`], modulo 2^32.
+const GOLDEN_STEP_INVERSE: u32 = 0x144C_BC89;
+const _: () = assert!(GOLDEN_STEP.wrapping_mul(GOLDEN_STEP_INVERSE) == 1);
+
 #[derive(Debug)]
 pub(crate) struct Activity {
     methods: TypeTimings,
-    /// The number that was drawn last, to decide whether to sample a handler.
+    /// The number that was drawn last, to decide whether to sample a handler. Each handler adds the same step, so this also
+    /// [counts the handlers](Activity::handler_runs), at no cost to a message.
     drawn: AtomicU32,
     /// The index of the method that is running, or that ran last in the current batch.
     handler: AtomicU16,
@@ -54,6 +60,17 @@ struct Details {
     start_cycle: Option<Box<str>>,
     /// Each reply that the actor owes holds a clone.
     owed_replies: Option<Arc<()>>,
+    other_runs: Option<Box<OtherRuns>>,
+}
+
+/// The handlers that do not correspond to one step of [`Activity::drawn`]. Few actors have any.
+#[derive(Debug, Default)]
+struct OtherRuns {
+    /// What must be added to the number of steps, modulo 2^32.
+    correction: u32,
+    /// Identifies the handler of the latest message that another handler has unpacked.
+    drawn_for_unpacked: Option<u32>,
+    guests: Vec<Weak<dyn HasGuestRuns>>,
 }
 
 /// Counts as a reply that an actor owes, until it is dropped.
@@ -63,11 +80,10 @@ pub(crate) struct ReplyLoad {
 
 /// Methods that the actor's task calls.
 impl Activity {
-    pub(crate) fn new(methods: TypeTimings, mut serial: u64) -> Self {
+    pub(crate) fn new(methods: TypeTimings, serial: u64) -> Self {
         Self {
             methods,
-            // Each actor begins at another point, or actors that handle few messages would all skip the same ones.
-            drawn: (splitmix64(&mut serial) as u32).into(),
+            drawn: first_drawn(serial).into(),
             handler: INIT.into(),
             is_terminating: false.into(),
             is_timed: false.into(),
@@ -91,6 +107,42 @@ impl Activity {
         {
             self.begin_timed(method, drawn);
         }
+    }
+
+    /// Records that the running handler has unpacked a message, whose handler is about to run.
+    pub(crate) fn begin_unpacked(&self, method: usize) {
+        let before = self.drawn.load(Relaxed);
+        self.finish();
+        self.begin(method);
+
+        // The first such message counts in place of the handler that has unpacked it.
+        self.update_other_runs(|other| {
+            if other.drawn_for_unpacked != Some(before) {
+                other.correction = other.correction.wrapping_sub(1);
+            }
+            other.drawn_for_unpacked = Some(self.drawn.load(Relaxed));
+        });
+    }
+
+    /// Counts a closure of `Cx::then` that has run after the actor's loop had ended.
+    pub(crate) fn note_late_closure(&self) {
+        self.update_other_runs(|other| other.correction = other.correction.wrapping_add(1));
+    }
+
+    /// Makes the handlers of a guest count as those of this actor.
+    #[cfg_attr(
+        not(feature = "ractor"),
+        expect(dead_code, reason = "only ractor actors are guests")
+    )]
+    pub(crate) fn add_guest(&self, guest: Weak<dyn HasGuestRuns>) {
+        self.update_other_runs(|other| {
+            other.guests.retain(|known| known.strong_count() > 0);
+            other.guests.push(guest);
+        });
+    }
+
+    fn update_other_runs(&self, update: impl FnOnce(&mut OtherRuns)) {
+        update(self.details.lock().get_or_insert_default().other_runs.get_or_insert_default());
     }
 
     /// Records which `#[info]` method handles the event that has begun with the index `events`.
@@ -301,6 +353,30 @@ impl Activity {
         owed_len as u64 + u64::from(is_running)
     }
 
+    /// Counts the handlers of the actor, whose serial this must be, and those of its guests.
+    pub(crate) fn handler_runs(&self, serial: u64) -> HandlerRuns {
+        let details = self.details.lock();
+        let other = details.as_ref().and_then(|details| details.other_runs.as_ref());
+        let correction = other.map_or(0, |other| other.correction);
+        let distance = self.drawn.load(Relaxed).wrapping_sub(first_drawn(serial));
+        drop(details);
+
+        HandlerRuns {
+            begun: distance.wrapping_mul(GOLDEN_STEP_INVERSE).wrapping_add(correction),
+            is_between_handlers: matches!(self.handler.load(Relaxed), IDLE | GATE),
+            of_guests: self.guest_runs().iter().map(|guest| guest.finished).sum(),
+        }
+    }
+
+    pub(crate) fn guest_runs(&self) -> Vec<GuestRuns> {
+        let details = self.details.lock();
+        let other = details.as_ref().and_then(|details| details.other_runs.as_ref());
+        let guests = other.map(|other| other.guests.clone()).unwrap_or_default();
+        drop(details);
+
+        guests.iter().filter_map(Weak::upgrade).map(|guest| guest.runs()).collect()
+    }
+
     /// How long the running handler has taken so far, if it is sampled.
     pub(crate) fn sampled_time(&self) -> Option<Duration> {
         self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)
@@ -344,4 +420,10 @@ impl Activity {
             _ => self.running().map(|method| method.name),
         }
     }
+}
+
+/// Each actor begins at another point, or actors that handle few messages would all skip the same ones.
+#[inline]
+fn first_drawn(mut serial: u64) -> u32 {
+    splitmix64(&mut serial) as u32
 }

@@ -1,4 +1,6 @@
 //! What a host knows of its ractor actor: whether that has handled the host's message, and why it has exited.
+//!
+//! The actor's *own* handlers are those that the host has not caused, such as those of its timers and its casts to itself.
 
 use std::future::poll_fn;
 use std::mem::{Discriminant, discriminant};
@@ -9,8 +11,13 @@ use std::task::{Poll, Waker};
 use parking_lot::{Mutex, MutexGuard};
 use ractor::{ActorProcessingErr, SpawnErr};
 use tokio::sync::Notify;
+use tokio::time::Instant;
+use tracing::Span;
 
 use super::work::Work;
+use crate::actor::returned::BoxedError as _;
+use crate::diagnostics::handler_runs::{GuestRuns, HasGuestRuns};
+use crate::diagnostics::trace::{self, CapturedTrace};
 use crate::reason::ExitReason;
 
 /// The state that a host shares with the wrapper around its ractor actor, and with the keeper.
@@ -29,6 +36,23 @@ pub(super) struct State<M> {
     pub(super) end: Option<ExitReason>,
     /// Wakes the host, which waits for every message.
     host: Option<Waker>,
+    /// The trace of the given message, until its handler begins.
+    trace: Option<Box<GivenTrace>>,
+    own: OwnHandlers,
+}
+
+/// The trace and the span in which the host has given a message.
+pub(super) struct GivenTrace {
+    pub(super) context: CapturedTrace,
+    pub(super) span: Span,
+}
+
+#[derive(Default)]
+struct OwnHandlers {
+    finished: u64,
+    is_running: bool,
+    /// When one last began or finished.
+    changed_at: Option<Instant>,
 }
 
 /// The latest message that the host has given to ractor.
@@ -42,7 +66,13 @@ pub(super) enum Given<M> {
 impl<M> Progress<M> {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self {
-            state: Mutex::new(State { given: Given::Handled, end: None, host: None }),
+            state: Mutex::new(State {
+                given: Given::Handled,
+                end: None,
+                host: None,
+                trace: None,
+                own: OwnHandlers::default(),
+            }),
             changed: Notify::new(),
             work: Arc::default(),
             has_panicked: AtomicBool::new(false),
@@ -51,14 +81,34 @@ impl<M> Progress<M> {
     }
 
     pub(super) fn on_given(&self, message: &M) {
+        if trace::is_wanted() {
+            self.keep_trace();
+        }
         self.state.lock().given = Given::Queued(discriminant(message));
     }
 
-    pub(super) fn on_received(&self, message: &M) {
+    #[cold]
+    fn keep_trace(&self) {
+        let trace = GivenTrace { context: CapturedTrace::current(), span: Span::current() };
+        // Closing a span runs the program's subscriber, so an unused one is dropped outside of the lock.
+        let _unused = self.state.lock().trace.replace(Box::new(trace));
+    }
+
+    /// Called when the handler of a message begins. Returns the trace in which it must run, if any.
+    pub(super) fn on_received(&self, message: &M) -> Option<Box<GivenTrace>> {
         let mut state = self.state.lock();
         if matches!(state.given, Given::Queued(variant) if variant == discriminant(message)) {
             state.given = Given::Running;
+            return state.trace.take();
         }
+
+        state.own.begin();
+        None
+    }
+
+    /// Called when a hook or the handler of a supervision event begins, for which the host does not wait.
+    pub(super) fn on_own_begun(&self) {
+        self.state.lock().own.begin();
     }
 
     /// Called when a hook or a handler has succeeded.
@@ -66,6 +116,8 @@ impl<M> Progress<M> {
         let mut state = self.state.lock();
         if matches!(state.given, Given::Running) {
             state.given = Given::Handled;
+        } else if state.own.is_running {
+            state.own.finish();
         }
         self.work.finish();
         self.announce(state);
@@ -124,7 +176,7 @@ impl<M> Progress<M> {
 
     /// Returns the exit reason of an actor that ractor reports as failed.
     pub(super) fn reason_of(&self, error: &ActorProcessingErr) -> ExitReason {
-        match (self.has_panicked.load(Ordering::Acquire), ExitReason::error(error)) {
+        match (self.has_panicked.load(Ordering::Acquire), error.to_reason()) {
             (true, ExitReason::Error(message)) => ExitReason::Panic(message),
             (_, reason) => reason,
         }
@@ -138,5 +190,30 @@ impl<M> Progress<M> {
                 ExitReason::error(error)
             }
         }
+    }
+}
+
+impl<M> HasGuestRuns for Progress<M> {
+    fn runs(&self) -> GuestRuns {
+        let State { given, own, end, .. } = &*self.state.lock();
+        GuestRuns {
+            finished: own.finished,
+            is_running: own.is_running && end.is_none(),
+            unchanged_for: own.changed_at.map(|changed_at| changed_at.elapsed()),
+            is_awaited: !matches!(given, Given::Handled),
+        }
+    }
+}
+
+impl OwnHandlers {
+    fn begin(&mut self) {
+        self.is_running = true;
+        self.changed_at = Some(Instant::now());
+    }
+
+    fn finish(&mut self) {
+        self.finished += 1;
+        self.is_running = false;
+        self.changed_at = Some(Instant::now());
     }
 }

@@ -7,9 +7,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr, RactorErr, SupervisionEvent};
+use tracing::Instrument as _;
 
 use super::directory::Entry;
-use super::progress::Progress;
+use super::progress::{GivenTrace, Progress};
 use super::roster::{self, Listed};
 use crate::actor::cell::ActorRecord;
 use crate::diagnostics::problems::Loss;
@@ -120,6 +121,7 @@ impl<T: Actor> Actor for Watched<T> {
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
         let _guard = self.begin();
+        self.progress.on_own_begun();
         self.finish(self.actor.post_start(myself, state).await)
     }
 
@@ -129,6 +131,7 @@ impl<T: Actor> Actor for Watched<T> {
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
         let _guard = self.begin();
+        self.progress.on_own_begun();
         let mut stopping = pin!(self.actor.post_stop(myself, state));
 
         // The owner may ask after the actor has begun to stop.
@@ -149,9 +152,12 @@ impl<T: Actor> Actor for Watched<T> {
         state: &mut T::State,
     ) -> Result<(), ActorProcessingErr> {
         let _guard = self.begin();
-        self.progress.on_received(&message);
+        let outcome = match self.progress.on_received(&message) {
+            None => self.actor.handle(myself, message, state).await,
+            Some(trace) => within(*trace, self.actor.handle(myself, message, state)).await,
+        };
 
-        match self.actor.handle(myself, message, state).await {
+        match outcome {
             // As a failure, this would lose the rest of the queue, and skip `post_stop`.
             Err(error) if self.is_cut_off(&error) => {
                 let why = "the ractor actor was still casting to itself at the end of its drain";
@@ -171,6 +177,12 @@ impl<T: Actor> Actor for Watched<T> {
         let Some(event) = self.progress.work.filter_event(event).await else { return Ok(()) };
 
         let _guard = self.begin();
+        self.progress.on_own_begun();
         self.finish(self.actor.handle_supervisor_evt(myself, event, state).await)
     }
+}
+
+/// Runs a handler in the trace of its message. The future is boxed, so that it does not enlarge those of other messages.
+fn within<F: Future>(trace: GivenTrace, handler: F) -> impl Future<Output = F::Output> {
+    Box::pin(trace.context.run(handler.instrument(trace.span)))
 }

@@ -2,6 +2,7 @@
 
 mod actors;
 mod addresses;
+mod causes;
 mod clerk;
 mod failures;
 mod over_tcp;
