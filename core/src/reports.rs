@@ -4,6 +4,7 @@
 
 mod actor;
 mod actors;
+mod cluster_names;
 mod doing;
 mod events;
 mod problems;

@@ -5,6 +5,7 @@
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};
 
+use super::cluster_names::ClusterNames;
 use super::doing;
 
 const ACTOR: &[&str] = doing::columns_after![
@@ -22,7 +23,8 @@ const ACTOR: &[&str] = doing::columns_after![
     "traps_exits",
     "monitors",
     "watchers",
-    "busy",
+    "busy";
+    "cluster_name"
 ];
 
 pub(super) fn add(reports: &Reports) {
@@ -32,7 +34,7 @@ pub(super) fn add(reports: &Reports) {
             let mut doing = vec![seen.time_in_handler().into()];
             doing.extend(doing::cells(&seen));
             if let Some(info) = seen.info() {
-                push(rows, info, doing);
+                push(rows, info, doing, ClusterNames::on(node).of(seen.pid()));
             }
         });
     });
@@ -46,9 +48,16 @@ fn take_pid(rows: &mut Rows, queried: &NodeInstance) -> Option<AnyPid> {
     is_local.then(|| AnyPid::unbound(queried.clone(), serial))
 }
 
-/// `doing` holds the cells from `busy` on.
-fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>) {
-    let len = info.names.len().max(info.links.len());
+/// `doing` holds the cells from `busy` to `waited`.
+fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>, cluster_names: Vec<String>) {
+    let len = info.names.len().max(info.links.len()).max(cluster_names.len());
+    let mut cluster_names = cluster_names.into_iter();
+    let mut finish_row = |mut row: Vec<Cell>| {
+        row.resize(ACTOR.len() - 1, Cell::Empty);
+        row.push(cluster_names.next().into());
+        rows.push(row);
+    };
+
     let mut names = info.names.into_iter();
     let mut links = info.links.into_iter();
     let mut next_row = || vec![Cell::from(names.next()), links.next().into()];
@@ -68,8 +77,8 @@ fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>) {
         info.watchers.into(),
     ]);
     first.extend(doing);
-    rows.push(first);
+    finish_row(first);
     for _ in 1..len {
-        rows.push(next_row());
+        finish_row(next_row());
     }
 }

@@ -1,7 +1,7 @@
 //! The reports `actors`, `keys` and `types`, which sample every actor and compare the result with the previous sample.
 //!
-//! An actor's message rate is therefore known only from the second sample on. So is the time that it has spent on its
-//! current message, unless that handler is being timed.
+//! An actor's rate, which counts the handlers of messages and events alike, is therefore known only from the second sample on.
+//! So is the time that it has spent in its current handler, unless that handler is being timed.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -11,9 +11,10 @@ use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
 use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Seen;
+use starlings_runtime::service::{HandlerRuns, Seen};
 use tokio::time::Instant;
 
+use super::cluster_names::ClusterNames;
 use super::doing;
 
 /// Shortest interval over which a rate is measured. A report that comes sooner repeats the previous rate.
@@ -38,7 +39,8 @@ const ACTORS: &[&str] = doing::columns_after![
     "links",
     "busy",
     "rate",
-    "bytes",
+    "bytes";
+    "cluster_names"
 ];
 const TYPES: &[&str] = &[
     "type",
@@ -63,17 +65,19 @@ struct Sampler(Mutex<Option<Sample>>);
 
 struct Sample {
     at: Instant,
-    /// Keyed by serial. Actors that have never started on a message are omitted.
+    /// Keyed by serial. Actors that have never begun a handler are omitted.
     actors: HashMap<u64, Progress, foldhash::fast::RandomState>,
 }
 
 /// An actor's progress at the time of a sample.
 #[derive(Clone, Copy, Default)]
 struct Progress {
+    /// It also counts the messages that are postponed or skipped, which is progress without a handler.
     handled: u64,
-    /// Messages per second since the previous sample.
+    runs: HandlerRuns,
+    /// Handlers per second since the previous sample.
     rate: u64,
-    /// The time of the first sample that found the actor at its current message.
+    /// The time of the first sample that found the actor in its current handler.
     busy_since: Option<Instant>,
 }
 
@@ -103,8 +107,11 @@ pub(super) fn add(reports: &Reports) {
     let of_types = Arc::clone(&sampler);
     let of_keys = Arc::clone(&sampler);
     reports.add_blocking("keys", ACTORS, move |node, rows| {
+        let names = ClusterNames::on(node);
         of_keys.sample(node, |seen, activity| {
-            if let Some(row) = seen.key().and_then(|_| actor_row(seen, activity)) {
+            if seen.key().is_some()
+                && let Some(row) = actor_row(seen, activity, &names, rows.filter())
+            {
                 rows.push(row);
             }
         });
@@ -115,9 +122,10 @@ pub(super) fn add(reports: &Reports) {
 
 /// Pushes the program's actors before the library's, so that a limit keeps the program's among rows that sort equally.
 fn actors(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
+    let names = ClusterNames::on(node);
     let mut held_back = Vec::new();
     sampler.sample(node, |seen, activity| {
-        let Some(row) = actor_row(seen, activity) else { return };
+        let Some(row) = actor_row(seen, activity, &names, rows.filter()) else { return };
         if is_internal(seen.type_name) && held_back.len() < HELD_BACK_MAX {
             held_back.push(row);
         } else {
@@ -135,7 +143,12 @@ fn is_internal(type_name: &str) -> bool {
     type_name.strip_prefix("starlings").is_some_and(|rest| rest.starts_with(['.', '_', ':']))
 }
 
-fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
+fn actor_row(
+    seen: &Seen<'_>,
+    activity: Activity,
+    cluster_names: &ClusterNames,
+    filter: Option<&str>,
+) -> Option<Vec<Cell>> {
     let actor = seen.info()?;
     let names = (!actor.names.is_empty()).then(|| actor.names.join(" "));
     let mut row = vec![
@@ -153,6 +166,7 @@ fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
         seen.bytes.into(),
     ];
     row.extend(doing::cells(seen));
+    row.push(cluster_names.cell(seen.pid(), filter));
     Some(row)
 }
 
@@ -189,7 +203,8 @@ fn type_row(node: &Node, name: &str, sums: &Sums) -> Vec<Cell> {
         sums.dropped.into(),
     ];
     let describe = |seen: Seen<'_>| {
-        let name = seen.info().and_then(|info| info.names.into_iter().next());
+        let local_name = seen.info().and_then(|info| info.names.into_iter().next());
+        let name = local_name.or_else(|| ClusterNames::on(node).of(seen.pid()).into_iter().next());
         [seen.pid().clone().into(), seen.key().into(), name.into(), seen.method().into()]
     };
     let slowest = sums.slowest.and_then(|(_, serial)| node.visit_actor(serial, describe));
@@ -210,21 +225,28 @@ impl Sampler {
         let is_new = passed.is_none_or(|passed| passed >= RATE_INTERVAL_MIN);
         let mut actors = HashMap::default();
         node.each_actor(|seen| {
-            let has_begun = seen.is_busy || seen.handled > 0;
+            let runs = seen.handler_runs();
+            let has_begun =
+                seen.is_busy || seen.handled > 0 || runs.count_since(&HandlerRuns::default()) > 0;
             let before =
                 previous.as_ref().filter(|_| has_begun).and_then(|it| it.actors.get(&seen.serial));
             let mut progress = before.copied().unwrap_or_default();
-            let count = seen.handled.saturating_sub(progress.handled);
-            let since = progress.busy_since.filter(|_| seen.is_busy && count == 0);
+
+            let has_moved =
+                runs.has_moved_since(&progress.runs) || seen.handled != progress.handled;
+            let since = if seen.is_busy && !has_moved { progress.busy_since } else { None };
             if is_new && has_begun {
+                let count = runs.count_since(&progress.runs);
                 let rate = passed.map_or(0.0, |passed| count as f64 / passed.as_secs_f64());
                 let busy_since = since.or_else(|| seen.is_busy.then_some(now));
-                progress =
-                    Progress { handled: seen.handled, rate: rate.round() as u64, busy_since };
+                let rate = rate.round() as u64;
+                progress = Progress { handled: seen.handled, runs, rate, busy_since };
                 actors.insert(seen.serial, progress);
             }
-            let busy = since.map(|since| now.saturating_duration_since(since));
-            let busy = busy.max(seen.time_in_handler()).filter(|busy| *busy >= RATE_INTERVAL_MIN);
+
+            let observed = since.map(|since| now.saturating_duration_since(since));
+            let busy =
+                seen.time_without_progress(observed).filter(|busy| *busy >= RATE_INTERVAL_MIN);
             visit(&seen, Activity { rate: passed.map(|_| progress.rate), busy });
         });
         if is_new && previous.replace(Sample { at: now, actors }).is_none() {

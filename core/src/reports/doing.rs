@@ -3,10 +3,10 @@
 use starlings_replication::{Cell, Reports};
 use starlings_runtime::service::{AwaitedCall, Seen};
 
-/// The given column names, followed by those of [`cells`].
+/// The given column names, followed by those of [`cells`], and by any after a semicolon.
 macro_rules! columns_after {
-    ($($column:literal),+ $(,)?) => {
-        &[$($column,)+ "key", "method", "waits_for", "waits_for_key", "called", "waited"]
+    ($($column:literal),+ $(,)? $(; $($last:literal),+)?) => {
+        &[$($column,)+ "key", "method", "waits_for", "waits_for_key", "called", "waited" $($(, $last)+)?]
     };
 }
 pub(super) use columns_after;

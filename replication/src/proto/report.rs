@@ -228,6 +228,13 @@ impl Rows {
         }
     }
 
+    /// Returns the filter of the query. It is for a report that shortens a cell, and must keep the part that matches.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn filter(&self) -> Option<&str> {
+        self.filter.as_deref()
+    }
+
     /// Returns the filter of the query, and stops applying it to rows. It is for a report that looks its subject up.
     #[doc(hidden)]
     pub const fn take_filter(&mut self) -> Option<String> {

@@ -28,8 +28,10 @@ const WHY_LEN: usize = 3;
 /// Most rows that `why` reads from each report.
 const WHY_ROWS_MAX: usize = 1000;
 
-/// The columns by which `top` ranks actors, most serious first.
-const RANK_COLUMNS: [&str; 3] = ["busy", "oldest", "rate"];
+/// The columns by which `top` ranks actors, most serious first, each with the length up to which it may fill the list. The last
+/// five rows are kept for the highest rates, because a flood delays many actors, which would otherwise hide its source.
+const RANKINGS: [(&str, usize); 3] =
+    [("busy", TOP_LEN - 5), ("oldest", TOP_LEN - 5), ("rate", TOP_LEN)];
 
 pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
@@ -42,6 +44,7 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
         "pid",
         "type",
         "names",
+        "cluster_names",
         "mailbox",
         "oldest",
         "busy",
@@ -53,15 +56,15 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
     ];
     let mut top = with_columns(&columns);
     let mut pids = OrdSet::new();
-    for rank_column in RANK_COLUMNS {
+    for (rank_column, len_max) in RANKINGS {
         let actors = sample(rank_column).await?;
         let cell = |row, column| cell(&actors, row, column);
         let rows = (0..actors.rows.len()).filter(|row| cell(*row, rank_column) != Cell::Empty);
-        let rows = rows.filter(|row| pids.insert(cell(*row, "pid")));
+        let room = len_max.saturating_sub(top.rows.len());
+        let rows = rows.filter(|row| pids.insert(cell(*row, "pid"))).take(room);
         top.rows.extend(rows.map(|row| columns.map(|column| cell(row, column)).into()));
         top.total = actors.total;
     }
-    top.rows.truncate(TOP_LEN);
     Ok(answer(&top, &mut session.pids))
 }
 

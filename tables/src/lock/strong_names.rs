@@ -3,9 +3,12 @@
 //! Without a quorum, a claim fails with `NameTaken`, because standbys retry on that error, and older nodes could not
 //! decode a new variant.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, ExitReason};
+use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::{AnyPid, ExitReason, Node};
 
 use crate::database::Purpose;
 use crate::error::TableError;
@@ -13,6 +16,47 @@ use crate::lock::{Hold, Lock};
 use crate::service::Tables;
 use crate::store::LockSpace;
 use crate::table::catalog::NAMES;
+
+/// The strong names of a node's actors, by serial. Reports read these, because the store may be unreachable.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct HeldStrongNames(Mutex<OrdMap<u64, Vec<String>>>);
+
+/// Keeps a name in [`HeldStrongNames`] until it is dropped.
+struct Listed {
+    held: Arc<HeldStrongNames>,
+    serial: u64,
+    name: String,
+}
+
+impl HeldStrongNames {
+    /// Returns the strong names of a local actor.
+    #[must_use]
+    pub fn of(&self, pid: &AnyPid) -> Vec<String> {
+        self.0.lock().get(&pid.serial()).cloned().unwrap_or_default()
+    }
+}
+
+impl Listed {
+    fn new(node: &Node, pid: &AnyPid, name: &str) -> Self {
+        let (held, serial) = (node.extension(HeldStrongNames::default), pid.serial());
+        held.0.lock().entry(serial).or_default().push(name.to_owned());
+        Self { held, serial, name: name.to_owned() }
+    }
+}
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        let mut held = self.held.0.lock();
+        let Some(names) = held.get_mut(&self.serial) else { return };
+        if let Some(at) = names.iter().position(|name| *name == self.name) {
+            names.swap_remove(at);
+        }
+        if names.is_empty() {
+            held.remove(&self.serial);
+        }
+    }
+}
 
 impl Tables {
     /// Gives a local actor a strong name, which has at most one owner at any moment, even during a partition.
@@ -47,8 +91,10 @@ impl Tables {
         let lock = self.locking(NAMES, vec![name.to_owned()], pid.clone()).timeout(wait).await?;
         let ended = node.monitor(&pid);
         let kept = lock.clone();
+        let listed = Listed::new(&node, &pid, name);
         let name = name.to_owned();
         self.driver().spawn(async move {
+            let _listed = listed;
             tokio::select! {
                 biased;
                 _ = ended => drop(kept.unlock().await),

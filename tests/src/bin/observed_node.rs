@@ -64,6 +64,26 @@ impl Ticker {
     }
 }
 
+/// The connection of a client that keeps it busy with events. It has the client's cluster name.
+struct Connection;
+
+#[derive(Debug)]
+struct Line;
+
+#[actor(name = "shop.connection")]
+impl Connection {
+    fn init(client: String, cx: &mut Cx<Self>) -> Result<Self> {
+        cx.node().names().register(&client, &cx.pid())?;
+        cx.send_every(Duration::from_millis(1), || Line);
+        Ok(Self)
+    }
+
+    #[info]
+    async fn receive(&self, _line: Line) {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
 struct Cart;
 
 #[actor(name = "shop.cart")]
@@ -175,6 +195,13 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             }
         }
         ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
+        ["client", name] => _ = node.spawn::<Connection>((*name).to_owned()).await?,
+        ["delays", count] => {
+            for _ in 0..count.parse::<u32>()? {
+                let prices = node.spawn::<Prices>(()).await?;
+                (0..2).try_for_each(|_| prices.work(600_000))?;
+            }
+        }
         ["dead_job", error] => {
             let queue = Supervisor::one_for_one().child(Queue::new("mail").into_child());
             queue.child(Worker::of("mail").job(mail).into_child()).start(&node).await?;

@@ -89,6 +89,22 @@ fn top_events_and_why_answer_for_the_cluster() {
 }
 
 #[test]
+fn top_names_a_flooding_client_even_among_many_stuck_actors() {
+    let shop = Shop::start("shop@a", None);
+    let name = "charger c7\u{1b}[31m";
+    shop.ok(&format!("make client {}; make delays 20", json!(name)));
+
+    let top = shop.ok("top");
+    let rows = top["rows"].as_array().unwrap();
+    let client = rows.iter().find(|row| row["cluster_names"] == name).unwrap();
+    assert!(client["rate"].as_u64() > Some(0) && client["handled"] == 0, "{top}");
+    assert!(client["names"].is_null() && rows.len() == 15, "{top}");
+
+    let info = shop.ok(&format!("info {}", client["pid"].as_str().unwrap()));
+    assert_eq!((&info["cluster_names"], &info["names"]), (&json!([name]), &json!([])));
+}
+
+#[test]
 fn a_program_that_has_changed_nothing_can_be_attached_to() {
     let mut command = shell();
     command.args([

@@ -69,6 +69,40 @@ fn a_hot_key_is_named_and_stays_text() {
 }
 
 #[test]
+fn a_flooding_client_is_found_by_its_name_and_is_not_called_stuck() {
+    let shop = Shop::start("shop@a", None);
+    let name = "charger/<img src=x onerror=window.hit=1>";
+    shop.ok(&format!("make client {}; cast prices work 600000", json!(name)));
+    let Some(page) = Browser::open(&shop.url) else { return };
+
+    // The client has been in its handlers for longer than the actor that hangs.
+    let findings = page.shows("#findings", &["shop.prices on shop@a has been stuck"]);
+    assert!(!findings.contains("shop.connection"), "{findings}");
+
+    page.click("Actors");
+    page.click("Handlers/s");
+    page.shows("#actors tbody tr:first-child", &["shop.connection", name]);
+    page.search("charger/");
+    page.shows("#actors tbody tr:only-child", &["shop.connection", name]);
+    assert_eq!(page.run("return [window.hit, document.images.length]"), json!([null, 0]));
+    assert_eq!(page.errors(), json!([]));
+}
+
+#[test]
+fn a_supervisor_that_has_given_up_is_shown_with_its_last_child() {
+    with_tills(|page, runtime, [a, _b]| {
+        runtime.block_on(async {
+            let till = spec::<Till>(()).id("front desk").name("front");
+            let tree = Supervisor::one_for_one().intensity(0, DEADLINE).child(till);
+            tree.start(&a).await.unwrap();
+            a.named::<Till>("front").unwrap().jam("no paper".to_owned()).unwrap();
+        });
+        let cause = "the child \"front desk\" exited with Error: no paper";
+        page.shows("#findings", &["has given up", cause]);
+    });
+}
+
+#[test]
 fn lost_messages_and_timeouts_are_warnings() {
     with_tills(|page, runtime, [a, b]| {
         runtime.block_on(async {

@@ -77,7 +77,7 @@ const hotKeys = ({ types }) => [...groupBy(types, row => row.type).values()].fla
   const [{ from, type, busiest_key, busiest_rate }] = [...all].sort(descending('busiest_rate')), share = busiest_rate / sum(all, 'rate');
   return busiest_rate >= LIMITS.hotRate && share > 0.5 && sum(all, 'actors') >= 5 ? [{
     level: 'soft', title: `The key ${busiest_key} on ${from} is hot: it gets ${FORMATS.percent(Math.min(1, share))} of the messages of ${type}`, place: { view: 'keyed' },
-    detail: `It handles ${counted(busiest_rate, 'message')} per second. One actor handles one message at a time, so more nodes do not make it faster.`,
+    detail: `It runs ${counted(busiest_rate, 'handler')} per second. One actor handles one message at a time, so more nodes do not make it faster.`,
   }] : [];
 });
 

@@ -28,7 +28,7 @@ const keyed = {
       ? [card('residents', 'Residents', 'those that keep failing first', listingOfSome(RESIDENT, residents, residents.rows, 'No resident matches.'))] : [];
     return [card('kinds', 'Keyed actor types', 'counted since each node declared the type', listingOfSome([KIND, NODE, ...figures], kinds, rows, 'No node hosts keyed actors.')),
       ...residentCards,
-      card('keys', 'Keys and singletons', 'the busiest first; click a column heading to sort', listing([KEY, PID, ...DOING, ...[...MAILBOX.slice(0, 4), counter('handled', 'Handled')].map(sortedBy(place, 'rate'))],
+      card('keys', 'Keys and singletons', 'the busiest first; click a column heading to sort', listing([{ ...NAMES, key: 'key' }, PID, ...DOING, ...[...MAILBOX.slice(0, 4), counter('handled', 'Handled')].map(sortedBy(place, 'rate'))],
         keys, keys.rows, 'No keyed actor or singleton matches.'))];
   },
 };

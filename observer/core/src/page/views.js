@@ -10,12 +10,14 @@ const PID = { key: 'pid', title: 'Pid', show: row => row.pid ? link({ view: 'act
 const MAILBOX = [
   { key: 'mailbox', title: 'Mailbox', as: 'count' },
   { key: 'oldest', title: 'Oldest', as: 'span', warn: LIMITS.oldest, hint: 'How long the oldest message has waited' },
-  { key: 'busy', title: 'Busy for', as: 'span', warn: LIMITS.busy, hint: 'Time on the current message, since the first poll that saw it' },
-  { key: 'rate', title: 'Messages/s', as: 'count' },
+  { key: 'busy', title: 'Busy for', as: 'span', warn: LIMITS.busy, hint: 'Time in the current handler, since the first poll that saw it' },
+  { key: 'rate', title: 'Handlers/s', as: 'count', hint: 'Handlers of messages, timers, stream items and other events' },
   { key: 'dropped', title: 'Dropped', as: 'count', warn: 1 },
 ];
 
-const KEY = { key: 'key', title: 'Key or cluster name', long: true };
+/** The key of a singleton is one of its cluster names too. A node of an earlier release has no `cluster_names`. */
+const allNames = ({ key, cluster_names, names }) => [!` ${cluster_names ?? ''} `.includes(` ${key} `) && key, cluster_names, names].filter(Boolean).join(' ');
+const NAMES = { key: 'names', title: 'Key and names', long: true, show: allNames };
 const DOING = [
   { key: 'method', title: 'In method' },
   { key: 'waits_for', title: 'Awaits', long: true, hint: 'The call, cast or spawn that the handler is waiting for',
@@ -137,8 +139,7 @@ const actors = {
     const kinds = merged.filter(row => !isInternal(row.type)).sort(descending('actors'));
     const ofTypes = card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds));
     const ofMethods = methods.length > 0 && card('methods', 'Methods', 'since the nodes started, with the most time first; frequent methods are sampled', table([TYPE, { key: 'method', title: 'Method' }, ...METHOD_FIGURES], methods.slice(0, 15)));
-    const NAME = { key: 'names', title: 'Key or name', long: true, show: row => [row.key, row.names].filter(Boolean).join(' ') };
-    const ofActors = card('actors', 'Actors', `${place.sort ? '' : "the program's first; "}click a column heading to sort`, listing([PID, TYPE, NAME, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
+    const ofActors = card('actors', 'Actors', `${place.sort ? '' : "the program's first; "}click a column heading to sort`, listing([PID, TYPE, NAMES, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
       actors, actors.rows.sort(order), 'No actor matches.'));
     return place.q || place.sort ? [ofActors, ofMethods] : [ofTypes, ofMethods, ofActors];
   },
@@ -177,7 +178,7 @@ const names = {
     return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], { ...names, total: names.rows.length }, held, 'No name matches.'), noteIfCut(names)),
       groups && groupsCard(groups, place),
       keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), noteIfCut(locks)),
-      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, KEY, ...DOING, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
+      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, NAMES, ...DOING, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
   },
 };
 
@@ -220,7 +221,7 @@ const losses = {
     return [ofTopic('errors', 'Errors', 'parts of a node that have failed, since it started', 'About'),
       ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'About', note('Unconfirmed is an upper bound: those casts were in flight when a session ended, and some may have arrived. Messages on a node that crashes are not counted.')),
       ofTopic('calls', 'Failed calls', "counted on the caller's node", 'Callee'),
-      dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, KEY, ...MAILBOX], dropping)),
+      dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, NAMES, ...MAILBOX], dropping)),
       card('counters', 'Counters', "these include the library's own messages", listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows')))),
       ofTopic('internal', "The library's own messages and calls", 'its protocols retry these, for example while a node leaves', 'Receiver')];
   },
