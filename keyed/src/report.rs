@@ -7,9 +7,10 @@ use starlings_runtime::{AnyPid, Node, NodeId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::host::{Host, HostMethods as _, ListResidents, ResidentStatus};
+use crate::host::{Host, HostMethods as _, ListResidents};
 use crate::kind::KeyedActors as _;
 use crate::proto::KindInfo;
+use crate::proto::resident::ResidentStatus;
 use crate::service;
 use crate::stats::Stats;
 

@@ -40,7 +40,7 @@ impl Host {
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
                 self.refresh_kept_of(shard, cx);
-                self.sweep_residents(shard);
+                self.sweep_residents(shard, cx);
             }
         }
         if step == 0 {

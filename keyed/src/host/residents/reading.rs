@@ -13,7 +13,7 @@ impl Host {
 
         let roster = &residents.roster;
         let Some(run) = roster.record(id).run() else { return LastCheckpoint::NoResident };
-        match roster.last_checkpoint(id, run) {
+        match roster.checkpoints(id).read().highest_state(run) {
             Some(state) => LastCheckpoint::Found(state),
             None if self.rules.checkpoint.is_none() => LastCheckpoint::NotDeclared,
             None => LastCheckpoint::NotRecorded,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::service::Need;
-use starlings_runtime::{AnyPid, NodeInstance};
+use starlings_runtime::{AnyPid, ExitReason, NodeInstance};
 
 use super::{Instance, RemoteInstance, Removed};
 #[cfg(doc)]
@@ -92,6 +92,16 @@ pub(crate) enum End {
     Exit { was_used: bool, is_young: bool },
     /// A resident has crashed or failed to start several times in a row, and backs off.
     Repeated { failure: Failure, was_used: bool, pause: Duration },
+}
+
+/// How an instance has exited, or has failed to start.
+#[derive(Debug)]
+pub(crate) struct Ending {
+    pub(crate) reason: Option<ExitReason>,
+    pub(crate) end: End,
+    /// Whether it has completed a message.
+    pub(crate) has_worked: bool,
+    pub(crate) was_passivated: bool,
 }
 
 /// The instance that receives the messages of the key.

@@ -1,0 +1,157 @@
+//! The instances of residents: the run and the state with which each begins, and what its exit means.
+
+use std::time::Duration;
+
+use starlings_runtime::service::Encoded;
+use starlings_runtime::{ExitReason, SpawnError};
+
+use super::{Action, Held, Origin, Record, Run, ShardResidents, View};
+use crate::proto::life::{End, Ending};
+
+/// The end of an instance whose run is over. It must not delay the next run.
+const END_OF_RUN: End = End::Exit { was_used: true, is_young: false };
+
+/// What an instance runs as, until its values are collected.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tenure {
+    /// It is `None` if the run had ended when the instance was created.
+    origin: Option<Origin>,
+    /// Set when `init` begins, if the kind declares checkpoints.
+    is_recording: bool,
+}
+
+/// The states with which an instance begins.
+pub(crate) struct Beginning {
+    pub(crate) origin: Origin,
+    /// The checkpoint that `init` gets, because the instance has inherited no state.
+    pub(crate) start_from: Option<Encoded>,
+    pub(crate) first_checkpoint: Option<Encoded>,
+}
+
+/// Starts.
+impl ShardResidents {
+    /// Assigns a new instance to the present run of its id. Returns whether the id's resting values must be dropped.
+    pub(crate) fn on_created(&mut self, id: &str, instance: u64, origin: Option<Origin>) -> bool {
+        let run = origin.map(|origin| origin.run);
+        let is_other_run = self.held_run(id) != run;
+        if is_other_run {
+            self.forget(id);
+        }
+        if let Some(run) = run {
+            self.hold(id, run);
+        }
+
+        let earlier = self.tenures.insert(instance, Tenure { origin, is_recording: false });
+        debug_assert!(earlier.is_none(), "two instances have one number");
+        is_other_run
+    }
+
+    /// An instance is about to run `init`, with the first state that it has inherited, or else with the highest checkpoint.
+    /// [`Self::newer_checkpoint`] has made sure that no checkpoint outranks an inherited state. `check` is set if the kind
+    /// declares checkpoints, and tells whether a state has their type.
+    ///
+    /// # Errors
+    /// The checkpoint cannot be decoded. `init` must not run then, because it might replace that with a fresh state.
+    pub(crate) fn on_init(
+        &mut self,
+        view: &View<'_>,
+        instance: u64,
+        inherited: Option<Encoded>,
+        check: Option<impl Fn(&Encoded) -> Result<(), SpawnError>>,
+    ) -> Result<Option<Beginning>, SpawnError> {
+        let Some(tenure) = self.tenures.get_mut(&instance) else { return Ok(None) };
+        let Some(origin) = tenure.origin else { return Ok(None) };
+        if let Some(held) = self.held.get_mut(view.id) {
+            held.rank = Some(origin.rank);
+        }
+
+        let checkpoint = view.checkpoints.highest_state(origin.run);
+        let start_from = if inherited.is_none() { checkpoint.clone() } else { None };
+        let mut first_checkpoint = None;
+        if let Some(check) = check {
+            checkpoint.as_ref().map_or(Ok(()), &check)?;
+            tenure.is_recording = true;
+
+            // A build without checkpoints may have handed on another type, which only `init` can convert.
+            first_checkpoint = inherited.filter(|state| check(state).is_ok()).or(checkpoint);
+        }
+        Ok(Some(Beginning { origin, start_from, first_checkpoint }))
+    }
+
+    /// The `init` of the current instance has succeeded.
+    pub(crate) fn on_started(&mut self, id: &str, now: Duration) {
+        if let Some(held) = self.held.get_mut(id) {
+            held.failures.on_started(now);
+        }
+    }
+
+    /// Returns the origin of the current instance, if it records checkpoints.
+    pub(super) fn recording_origin(&self, view: &View<'_>) -> Option<Origin> {
+        let tenure = self.tenures.get(&view.current?)?;
+        if tenure.is_recording { tenure.origin } else { None }
+    }
+}
+
+/// Exits.
+impl ShardResidents {
+    pub(crate) fn has_run_ended(&self, id: &str, instance: u64, record: Record) -> bool {
+        let Some(tenure) = self.tenures.get(&instance) else { return false };
+        tenure.origin.is_none_or(|origin| Some(origin.run) != self.judge(id, record).run())
+    }
+
+    /// An instance has exited, or has failed to start.
+    pub(crate) fn on_exit(
+        &mut self,
+        view: &View<'_>,
+        instance: u64,
+        ending: Ending,
+    ) -> Vec<Action> {
+        let Some(tenure) = self.tenures.get(&instance) else {
+            // The host has discarded the instance before its `init`.
+            return vec![Action::Ended { instance, end: ending.end }];
+        };
+
+        let mut actions = Vec::new();
+        let mut finished = None;
+        if let Some(origin) = tenure.origin
+            && Some(origin.run) == self.run(view)
+        {
+            if !ending.reason.as_ref().is_some_and(ExitReason::is_normal) {
+                let end = match self.current_mut(view, instance) {
+                    Some(held) => held.failures.judge(view.now, ending, &mut actions),
+                    None => ending.end,
+                };
+                actions.push(Action::Ended { instance, end });
+                return actions;
+            }
+            actions.push(Action::WriteFinish(origin));
+            finished = Some(origin.run);
+        }
+
+        actions.extend([Action::Refresh, Action::ConfirmEnd { instance, finished }]);
+        actions
+    }
+
+    /// The other hosts know that the run of an instance is over. `finished` is set if all of them know of its finish.
+    pub(crate) fn on_end_confirmed(
+        view: &View<'_>,
+        instance: u64,
+        finished: Option<Run>,
+    ) -> Vec<Action> {
+        let has_entry = view.record.start.is_some_and(|start| Some(start.run) == finished);
+        if has_entry && view.is_sure {
+            // Hosts of 0.1.6 do not read the mark of a finish, so they must get this removal before the shard.
+            return vec![Action::Remove, Action::ConfirmEnd { instance, finished: None }];
+        }
+        vec![Action::Ended { instance, end: END_OF_RUN }]
+    }
+
+    /// Forgets an instance whose values the host has collected, and returns its origin.
+    pub(crate) fn on_collected(&mut self, instance: u64) -> Option<Origin> {
+        self.tenures.remove(&instance)?.origin
+    }
+
+    fn current_mut(&mut self, view: &View<'_>, instance: u64) -> Option<&mut Held> {
+        if view.current == Some(instance) { self.held.get_mut(view.id) } else { None }
+    }
+}

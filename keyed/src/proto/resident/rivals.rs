@@ -1,0 +1,82 @@
+//! What a host does with the states that other hosts leave, above all as the winner of a conflict about a shard.
+//!
+//! The loser's state is normally stale, and reaches the winner's instance as an event. In two cases it is the resident's only state:
+//! - The loser has accepted the resident's start. The winner waits for the state before it starts an instance.
+//! - The winner's instance is a *stand-in*, which began with nothing when the loser was lost. It restarts from the state.
+//!
+//! The loser sends a last note after what each of its residents has left, which ends both cases.
+//!
+//! If the winner is lost meanwhile, its successor starts from the winner's checkpoint, and gets the loser's state as an event.
+
+use starlings_runtime::NodeInstance;
+use starlings_runtime::service::Encoded;
+
+use super::{Action, Incident, Origin, Run, ShardResidents, View};
+
+impl ShardResidents {
+    pub(crate) const fn on_opened(&mut self) {
+        self.is_unrivalled = true;
+    }
+
+    /// A node has connected, which may hold the shard too.
+    pub(crate) const fn on_node_connected(&mut self) {
+        self.is_unrivalled = false;
+    }
+
+    /// The shard has opened after its last owner was lost, and has taken the values that came with it.
+    pub(crate) fn adopt(&mut self, view: &View<'_>, lost: &NodeInstance) -> Vec<Action> {
+        let (Some(run), None) = (view.record.run(), self.held_run(view.id)) else {
+            return Vec::new();
+        };
+
+        let has_checkpoint = view.checkpoints.of_run(run).next().is_some();
+        if !has_checkpoint {
+            self.hold(view.id, run).stands_in_for = Some(lost.clone());
+        }
+        vec![Action::Count { incident: Incident::Restarted, has_checkpoint }]
+    }
+
+    /// Another host has left something of a run. Returns `false` if this host knows that another run has the id.
+    pub(crate) fn admit(&mut self, view: &View<'_>, run: Run) -> bool {
+        let known = [self.run(view), self.held_run(view.id)];
+        if known.into_iter().flatten().any(|other| other != run) {
+            return false;
+        }
+        self.hold(view.id, run);
+        true
+    }
+
+    /// The next instance is about to inherit a state. Returns the checkpoint that outranks that state, and must precede it.
+    pub(crate) fn newer_checkpoint(&mut self, view: &View<'_>, of: Origin) -> Option<Encoded> {
+        // An instance that has begun gets the state only as an event.
+        if self.recording_origin(view).is_some() {
+            return None;
+        }
+        let state = view.checkpoints.outranking(of)?.state()?;
+        if self.admit(view, of.run) { Some(state) } else { None }
+    }
+
+    /// A state has arrived for an id. Returns whether it is the original's, and a stand-in has begun without it.
+    ///
+    /// `is_empty` unless the stand-in has recorded a checkpoint, which it may have confirmed.
+    pub(crate) fn end_stand_in(
+        &mut self,
+        id: &str,
+        is_empty: bool,
+        has_returned: impl FnOnce(NodeInstance) -> bool,
+    ) -> bool {
+        let Some(held) = self.held.get_mut(id) else { return false };
+        let Some(original) = held.stands_in_for.take() else { return false };
+        let has_begun = held.rank.is_some();
+        has_begun && is_empty && has_returned(original)
+    }
+
+    /// Another host has handed on all that it had of a run.
+    pub(crate) fn on_last_note(&mut self, view: &View<'_>, run: Run) -> Vec<Action> {
+        if !self.admit(view, run) {
+            return Vec::new();
+        }
+        self.hold(view.id, run).stands_in_for = None;
+        vec![Action::Restore]
+    }
+}
