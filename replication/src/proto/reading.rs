@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::service::{RetryPolicy, outlasts};
 
 use super::batch::{Message, take_bytes, take_number};
-use super::feed::{Meaning, Span};
+use super::feed::Span;
 use super::readers::Have;
 
 /// The number of received bytes after which changes are acknowledged at once. It is a quarter of the sending node's
@@ -75,33 +75,29 @@ impl Reading {
         let change = if starts_over { 0 } else { self.change };
         let mut changes = Changes { starts_over, items: Vec::new(), skipped: 0 };
 
-        let meaning = span.meaning_at(change);
-        match meaning {
+        if span.from > change {
             // Report a new gap at once. Further batches behind the same gap do not trigger another report.
-            Meaning::Gap if self.has_gap && !starts_over => {}
-            Meaning::Gap => {
+            if !self.has_gap || starts_over {
                 self.has_gap = true;
                 self.ack_at = Some(now);
             }
-            Meaning::Changes => {
-                changes.read_items(rest)?;
+        } else if span.requests_acknowledgement(change) {
+            // An empty feed has no changes that could fill a gap.
+            if span.last == 0 {
                 self.has_gap = false;
-                self.schedule_ack(now, message.body.len());
             }
-            Meaning::AcknowledgementRequest => {
-                // An empty feed has no changes that could fill a gap.
-                if span.last == 0 {
-                    self.has_gap = false;
-                }
-                self.ack_at = Some(now);
-            }
+            self.ack_at = Some(now);
+        } else {
+            changes.read_items(rest)?;
+            self.has_gap = false;
+            self.schedule_ack(now, message.body.len());
         }
 
         if starts_over {
             self.change = 0;
             self.as_of = None;
         }
-        if meaning == Meaning::Changes {
+        if span.from <= change && change < span.to {
             self.change = span.to;
             if self.as_of.is_none_or(|as_of| span.last < as_of) {
                 self.as_of = Some(span.last);
@@ -109,7 +105,7 @@ impl Reading {
         }
 
         let goal = *self.goal.get_or_insert(span.last);
-        if meaning != Meaning::Gap && self.change >= goal {
+        if span.from <= change && self.change >= goal {
             self.is_whole = true;
         }
         Some(changes)
