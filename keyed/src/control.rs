@@ -67,19 +67,19 @@ pub async fn stop(node: &Node, via: &NodeId, key: &KeyAddress) -> Result<bool, C
     ask(node, via, wire::STOP, key, KEY_WAIT_MAX).await
 }
 
-/// Has `target` call [`evacuate_keys`](crate::Evacuate::evacuate_keys).
+/// Has `target` call [`evacuate_keys`](crate::Evacuate::evacuate_keys). Returns whether it hosts any kind.
 ///
 /// # Errors
 /// Any [`ControlError`]. The request is safe to repeat.
-pub async fn evacuate(node: &Node, target: &NodeId) -> Result<(), ControlError> {
+pub async fn evacuate(node: &Node, target: &NodeId) -> Result<bool, ControlError> {
     ask(node, target, wire::EVACUATE, &(), EVACUATION_WAIT_MAX).await
 }
 
-/// Has `target` call [`resume_keys`](crate::Evacuate::resume_keys).
+/// Has `target` call [`resume_keys`](crate::Evacuate::resume_keys). Returns whether it hosts any kind.
 ///
 /// # Errors
 /// Any [`ControlError`]. The request is safe to repeat.
-pub async fn resume(node: &Node, target: &NodeId) -> Result<(), ControlError> {
+pub async fn resume(node: &Node, target: &NodeId) -> Result<bool, ControlError> {
     ask(node, target, wire::RESUME, &(), Duration::ZERO).await
 }
 

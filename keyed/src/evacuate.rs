@@ -34,7 +34,8 @@ pub trait Evacuate {
     /// Once polled, the evacuation continues even if the future is dropped.
     fn evacuate_keys(&self) -> impl Future<Output = Result<(), KeyedError>> + Send;
 
-    /// Lets this node take shards again. It gets its share at the next rebalancing, 10 s later.
+    /// Lets this node take shards again. It gets its share at the next rebalancing, 10 s later. Residents with checkpoints
+    /// also wait until 60 s have passed since the evacuation.
     fn resume_keys(&self);
 }
 

@@ -60,11 +60,11 @@ pub(super) async fn answer(node: &Node, from: &NodeId, question: &[u8]) -> Bytes
         encode(STOP, &in_time(&key, stop(node, &key)).await)
     } else if wire::read::<()>(question, EVACUATE).is_some() {
         log("evacuate", None);
-        encode(EVACUATE, &evacuate(node).await)
+        encode(EVACUATE, &evacuate(node).await.map(|()| is_host(node)))
     } else if wire::read::<()>(question, RESUME).is_some() {
         log("resume", None);
         node.resume_keys();
-        encode(RESUME, &Ok(()))
+        encode(RESUME, &Ok(is_host(node)))
     } else {
         Bytes::new()
     }
@@ -155,6 +155,10 @@ async fn evacuate(node: &Node) -> Result<(), Declined> {
             Err(Declined::new("Timeout", why))
         }
     }
+}
+
+fn is_host(node: &Node) -> bool {
+    service::of(node).read(|state| state.own_hosts().next().is_some())
 }
 
 /// Fails at once for a kind that no connected node hosts, because an operator has probably mistyped it.

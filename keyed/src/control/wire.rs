@@ -19,10 +19,10 @@ pub(super) const CHECKPOINT: u32 = 2;
 /// Stops the resident at a [`KeyAddress`]. The answer is whether there was one.
 pub(super) const STOP: u32 = 3;
 
-/// Empties the asked node. The question and the answer have no fields.
+/// Empties the asked node. The question has no fields, and the answer is whether the node hosts any kind.
 pub(super) const EVACUATE: u32 = 4;
 
-/// Undoes [`EVACUATE`]. The question and the answer have no fields.
+/// Undoes [`EVACUATE`], and has the same fields.
 pub(super) const RESUME: u32 = 5;
 
 /// A keyed actor or a resident. It is written as `KIND/ID`.

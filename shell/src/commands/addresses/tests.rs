@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use starlings::commands::Commands;
+use starlings::inspection::{Query, ReportError};
 use starlings::keyed::CheckpointError;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -315,7 +316,33 @@ async fn a_node_is_emptied_and_takes_its_share_again() {
     cluster.await_shards([0, 8]).await;
 
     assert_eq!(cluster.value("resume a@h").await, true);
+    assert_eq!(cluster.shell.remark, None);
     cluster.await_shards([4, 4]).await;
+
+    assert_eq!(cluster.value("evacuate").await, true);
+    assert!(cluster.shell.remark.take().unwrap().ends_with("front@h hosts no keyed actors"));
+}
+
+/// Goal: the observer, which serves every report, serves no checkpoint.
+#[tokio::test(start_paused = true)]
+async fn no_report_has_a_checkpoint() {
+    let mut cluster = Cluster::start().await;
+    cluster.start_match("m1").await;
+    cluster.value("call matches/m1 comment confidential").await;
+    assert_eq!(cluster.value("checkpoint matches/m1").await["comment"], "confidential");
+
+    for host in &cluster.hosts {
+        let Err(ReportError::NoReport { known }) = host.report(host.name(), "").await else {
+            panic!("a report has no name");
+        };
+        assert!(known.contains(&"key".to_owned()));
+        for name in known {
+            for query in [Query::new(&name), Query::new(&name).filter("matches/m1")] {
+                let report = host.report(host.name(), query).await.unwrap();
+                assert!(!format!("{report:?}").contains("confidential"), "{name}");
+            }
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -390,11 +417,12 @@ async fn a_normal_exit_signal_says_that_it_has_stopped_nothing() {
 async fn a_positional_value_is_not_mistaken_for_json() {
     #[derive(Serialize, Deserialize)]
     struct Points {
-        points: u32,
+        home: u32,
+        away: u32,
     }
 
     let node = Node::builder("a@h").without_own_threads().start().await.unwrap();
-    node.open_cache("scores").await.unwrap().put("ann", &Points { points: 49 }).unwrap();
+    node.open_cache("scores").await.unwrap().put("ann", &Points { home: 49, away: 50 }).unwrap();
     let mut shell = Session::start(node, false).await.unwrap();
-    assert_eq!(shell.run("cache get scores ann").await.unwrap().value, json!({"bytes": "31"}));
+    assert_eq!(shell.run("cache get scores ann").await.unwrap().value, json!({"bytes": "3132"}));
 }
