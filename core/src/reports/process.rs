@@ -51,6 +51,7 @@ const NODE: &[&str] = &[
     "stalled_lanes",
     "retained",
     "relayed",
+    "labels",
 ];
 
 /// Holds the last probe task that was spawned on the program's threads.
@@ -96,7 +97,8 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     #[cfg(feature = "net")]
     row.extend(crate::net::reports::recovery_cells(node));
     #[cfg(not(feature = "net"))]
-    row.resize(NODE.len(), Cell::Count(0));
+    row.resize(NODE.len() - 1, Cell::Count(0));
+    row.push(super::text_cell(node.own_labels().to_string()));
     row
 }
 

@@ -34,6 +34,7 @@ const BUILT_IN: &[&str] = &[
     "holdings",
     "report",
     "types",
+    "labels",
     "placed",
     "residents",
     "checkpoint",
@@ -130,7 +131,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
         // Programs may have had commands of these names before the shell did.
-        "init" | "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+        "init" | "backup" | "forget" | "labels" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
         | "durable list" | "durable retry" | "durable discard" | "durable force-discard"
         | "durable forget-keys" | "durable switch" | "durable is-switched" | "residents"
         | "checkpoint" | "stop" | "evacuate" | "resume"

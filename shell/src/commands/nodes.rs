@@ -129,6 +129,13 @@ pub(super) async fn types(session: &mut Session, mut words: Words<'_>) -> Outcom
     Ok(types.ok_or(SpawnError::NoConnection(target))?.into())
 }
 
+pub(super) async fn labels(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let target = session.target_node(&mut words).await?;
+    words.end()?;
+    let labels = session.node.labels_of(&target).ok_or(SpawnError::NoConnection(target))?;
+    Ok(Value::from_iter(labels).into())
+}
+
 fn list(nodes: &[NodeId]) -> Value {
     nodes.iter().map(NodeId::as_str).collect()
 }

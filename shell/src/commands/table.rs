@@ -26,6 +26,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Nodes"]
     now nodes::node: "node" "" "shows this node's name, incarnation and address";
     now nodes::nodes: "nodes" "[hidden|all]" "lists the connected nodes";
+    later nodes::labels: "labels" "[NODE]" "shows a node's labels, such as its zone";
     later nodes::connect: "connect" "NODE [ADDR]" "connects to a node at host:port; the address alone is enough, and a node on this machine needs no address";
     now nodes::disconnect: "disconnect" "NODE" "closes the session with a node";
     later nodes::forget: "forget" "NODE" "makes all nodes stop redialling a dead node, and counting it in their caches; returns false if no node knows it";

@@ -77,6 +77,7 @@ fn one_node_alone_answers_all_commands() {
     assert_eq!(shell.ok("nodes all"), json!([]));
     let types = json!(["burner", "counter", "crasher", "fanout", "leader", "relay", "sleeper"]);
     assert_eq!(shell.ok("types"), types);
+    assert_eq!(shell.ok("labels"), json!({}));
     assert_eq!(shell.ok("whereis nobody"), json!(null));
     let relay = shell.text("spawn relay name keeper");
     assert_eq!(shell.ok("whereis keeper"), relay);

@@ -82,6 +82,23 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
 }
 
 #[test]
+fn the_shell_and_the_page_show_the_labels_of_each_node() {
+    let a = Shop::start("shop@a", None);
+    let b = Shop::with_labels("shop@b", Some(&a), " zone = eu-1a, role=gpu,");
+    let labels = json!({"role": "gpu", "zone": "eu-1a"});
+    until(|| a.ok("report node"), |node| node["rows"][0]["peers"] == 1);
+    assert_eq!(b.ok("labels"), labels);
+    assert_eq!(a.ok("labels shop@b"), labels);
+    assert_eq!(a.ok("labels"), json!({}));
+
+    let Some(page) = Browser::open(&a.url) else { return };
+    page.shows("#nodes", &["shop@a", "shop@b", "role=gpu,zone=eu-1a"]);
+    let cells = "return [...document.querySelectorAll('#nodes td[data-key=labels]')].map(it => it.textContent)";
+    assert_eq!(page.run(cells), json!(["–", "role=gpu,zone=eu-1a"]));
+    assert_eq!(page.errors(), json!([]));
+}
+
+#[test]
 fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };

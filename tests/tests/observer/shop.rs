@@ -29,9 +29,13 @@ pub(crate) fn shell() -> Command {
 
 impl Shop {
     pub(crate) fn start(name: &str, peer: Option<&Self>) -> Self {
+        Self::with_labels(name, peer, "")
+    }
+
+    pub(crate) fn with_labels(name: &str, peer: Option<&Self>, labels: &str) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
         command.arg(name).args(peer.iter().flat_map(|peer| [&peer.name, &peer.address]));
-        Self::run(name, &mut command)
+        Self::run(name, command.env("STARLINGS_LABELS", labels))
     }
 
     /// Starts a shop that is the only voter of its tables.

@@ -78,9 +78,10 @@ function findingsOf({ findings, age }) {
 function nodeTable({ nodes, unasked }) {
   const rank = node => ['bad', 'warn', 'good'].indexOf(node.level);
   const rows = [...nodes.values()].sort((one, other) => (nodes.size > RING_MAX && rank(one) - rank(other)) || byName(one.name, other.name));
+  const labels = rows.some(node => node.labels) ? [{ key: 'labels', title: 'Labels', long: true }] : [];
   return [table([
     { key: 'name', title: 'Node', show: node => [mark(node.level), node.isGone || node.isFar ? node.name : link({ view: 'actors', node: node.name }, node.name)] },
-    { key: 'state', title: 'State' }, { key: 'peers', title: 'Peers', as: 'count' }, { key: 'actors', title: 'Actors', as: 'count' },
+    ...labels, { key: 'state', title: 'State' }, { key: 'peers', title: 'Peers', as: 'count' }, { key: 'actors', title: 'Actors', as: 'count' },
     { key: 'messages', title: 'Messages/s', as: 'count' }, { key: 'trend', title: '', show: node => sparkline(node.trend) },
     MAILBOX[1], { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.lag, hint: 'How long a new task waits for a thread of the program' },
     { key: 'took', title: 'Round trip', as: 'span' }, { key: 'load', title: 'CPU', as: 'percent', hint: 'As a share of one core' },

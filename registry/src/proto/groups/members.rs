@@ -98,6 +98,13 @@ impl Members {
         Self { parts: Arc::new(parts.cloned().collect()) }
     }
 
+    /// Returns the members in the zone of the local node, or all members if that zone has none.
+    pub(crate) fn in_own_zone_or_all(&self) -> Self {
+        let parts = self.parts().filter(|part| part.home.pid(0).is_in_own_zone());
+        let near = Self { parts: Arc::new(parts.cloned().collect()) };
+        if near.is_empty() { self.clone() } else { near }
+    }
+
     /// Returns the members that are not among `others`.
     pub(crate) fn without(&self, others: &Self) -> Self {
         let mut rest = self.clone();

@@ -1,10 +1,13 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
+use super::child::ChildSpec;
 use super::child_record::RemoteInstance;
 use super::journal::record_in_journal;
+use super::placement::Placement;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
 use crate::diagnostics::problems::Problem;
+use crate::error::SpawnError;
 use crate::proto::supervision::{ChildKey, ChildStatus, Input};
 
 /// A failed start that an operator should know of.
@@ -61,7 +64,7 @@ impl Supervisor {
 
         let why = match panic {
             Some(panic) => format!("the placement function panicked: {panic}"),
-            None => error.to_string(),
+            None => describe(error, &record.spec),
         };
         let is_new = setbacks.logged != why;
         setbacks.logged.clone_from(&why);
@@ -95,4 +98,14 @@ impl Supervisor {
             Problem::error("ChildPending", child, error).of(supervisor).described(what),
         );
     }
+}
+
+/// Returns the text of an error. If no node was found, it also names the labels that the child needs.
+fn describe(error: &SpawnError, spec: &ChildSpec) -> String {
+    if let SpawnError::NoPlace { .. } = error
+        && let Some(Ok(labels)) = spec.placement.as_ref().and_then(Placement::labels)
+    {
+        return format!("the child needs a node with the labels {labels}, but {error}");
+    }
+    error.to_string()
 }

@@ -95,6 +95,8 @@ impl Tellers {
                 .arg(self.folder.join(format!("{name}.tables")))
                 .args([self.name((node + 1) % 3), &self.relays[node]])
                 .args(program.has_named_values.then_some("--named-values"))
+                // A release without labels ignores the variable, and must accept the labels of its peers.
+                .env("STARLINGS_LABELS", format!("zone=z{node}"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(File::options().create(true).append(true).open(&log).unwrap())
