@@ -3,11 +3,14 @@
 use starlings::nodes::{NodeBuilder, NotWorkingKind};
 use starlings::pipe::{MemoryNetwork, Pipe as _};
 use starlings::prelude::*;
-use starlings_fixtures::{COOKIE, paused, secs};
+use starlings_fixtures::{paused, secs};
 use tokio::io::{copy_bidirectional, join};
 use tokio::time::{sleep, timeout};
 
 use super::Warnings;
+
+/// A shorter one would cause a warning.
+const COOKIE: &str = "the cookie of these replicas";
 
 const LATER: &str = "a process that started later";
 
@@ -50,7 +53,7 @@ async fn of_replicas_that_start_together_only_the_latest_running_one_works() {
 #[tokio::test(start_paused = true)]
 async fn a_common_peer_does_not_let_the_earlier_process_work() {
     let network = MemoryNetwork::default();
-    let _peer = paused::start(&network, "peer").await;
+    let _peer = paused::builder(&network, "peer").cookie(COOKIE).start().await.unwrap();
     let earlier = start(&network, "a", "memory:peer,memory:b").await;
     let _later = replica(&network, "b").start().await.unwrap();
     sleep(secs(2)).await;
@@ -113,7 +116,7 @@ async fn a_replacement_starts_quietly_beside_a_predecessor_that_is_stopping() {
 async fn a_stale_address_under_this_nodes_name_is_ignored() {
     let (network, warnings) = (MemoryNetwork::default(), Warnings::listen());
     network.swallow("frozen");
-    let _other = paused::start(&network, "reused").await;
+    let _other = paused::builder(&network, "reused").cookie(COOKIE).start().await.unwrap();
     let hosts = "shop@h=memory:gone,shop@h=memory:frozen,shop@h=memory:reused";
     let node = start(&network, "a", hosts).await;
     timeout(secs(1), node.ready()).await.unwrap();
