@@ -38,7 +38,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: lobby
-          # Its entry point is the program.
+          # Build it from `examples/lobby/Dockerfile`.
           image: lobby:1
           args: [node]
           # A pod that uses more memory than it requests is among the first to be evicted under memory pressure, without its grace

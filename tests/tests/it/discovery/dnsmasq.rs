@@ -52,7 +52,10 @@ impl Dnsmasq {
         let (ip, port) = address.rsplit_once(':').unwrap();
         fs::write(folder.path().join("hosts"), hosts).unwrap();
         command.args(["--keep-in-foreground", "--conf-file=/dev/null", "--bind-interfaces"]);
-        command.args(["--no-resolv", "--no-hosts", "--local-ttl=1", "--pid-file="]);
+        command.args(["--no-resolv", "--no-hosts", "--pid-file="]);
+        if !options.iter().any(|option| option.starts_with("--local-ttl=")) {
+            command.arg("--local-ttl=1");
+        }
         command.arg(format!("--listen-address={ip}")).arg(format!("--port={port}"));
         command.arg(format!("--addn-hosts={}", folder.path().join("hosts").display()));
         let child = command.args(options).stderr(Stdio::null()).process_group(0).spawn().unwrap();
