@@ -160,10 +160,11 @@ async fn a_node_on_ipv4_that_finds_only_ipv6_addresses_names_the_remedy() {
     let peer = format!("[::1]:{}", free_address().port());
     for (own, is_named) in [("[::1]:PORT", true), ("127.0.0.1:PORT", false)] {
         let node = on_all_addresses("", &format!("{own},{peer}")).await;
-        until_held_back(&node, NotWorkingKind::Alone);
-        let why = node.check_working().unwrap_err().to_string();
+        let cause = || node.check_working().unwrap_err().to_string();
+        until(cause, |why| why.contains(&peer));
+        let why = cause();
         let remedy = node.address().unwrap().replace("0.0.0.0", "[::]");
-        assert!(why.contains(&peer) && why.contains(&remedy) == is_named, "{why}");
+        assert_eq!(why.contains(&remedy), is_named, "{why}");
         node.shutdown().await;
     }
 }
