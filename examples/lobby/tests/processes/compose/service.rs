@@ -58,8 +58,8 @@ impl Service {
         }
 
         for container in &mut stopping {
-            let output = until(|| container.check_health(), Result::is_err).unwrap_err();
-            assert!(output.contains("the node is shutting down"), "{output}");
+            let failure = || container.check_health().err().unwrap_or_default();
+            until(failure, |output| output.contains("the node is shutting down"));
         }
         for Container(process) in &mut stopping {
             assert!(until(|| process.0.try_wait().unwrap(), Option::is_some).unwrap().success());
