@@ -20,12 +20,17 @@ impl Containers {
         for (at, name) in containers.0.iter().enumerate().skip(1) {
             ip(&format!("netns add {name}"))?;
             ip(&format!("link add eth netns {name} type veth peer name c{at} netns {bridge}"))?;
-            ip(&format!("-n {bridge} link set c{at} master bridge up"))?;
+            containers.add_port(&format!("c{at}"))?;
             ip(&format!("-n {name} address add {} dev eth", address(at)))?;
             ip(&format!("-n {name} link set lo up"))?;
             ip(&format!("-n {name} link set eth up"))?;
         }
         Ok(containers)
+    }
+
+    /// Adds an interface of the namespace 0 to the bridge.
+    pub(crate) fn add_port(&self, interface: &str) -> Result<(), String> {
+        ip(&format!("-n {} link set {interface} master bridge up", self.0[0]))
     }
 }
 

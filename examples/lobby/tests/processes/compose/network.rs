@@ -71,7 +71,7 @@ impl Network {
         let namespaces = Containers::start(|replica| family.assignment(replica)).unwrap();
         let bridge = &namespaces.0[0];
         ip(&format!("link add eth up type veth peer name host netns {bridge}")).unwrap();
-        ip(&format!("-n {bridge} link set host master bridge up")).unwrap();
+        namespaces.add_port("host").unwrap();
         ip(&format!("address add {} dev eth", family.assignment(HOST))).unwrap();
         ip("link set lo up").unwrap();
 
