@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::{
-    ExitReason, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec, spec_on,
+    ExitReason, OnConflict, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec, spec_on,
 };
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
@@ -106,6 +106,31 @@ async fn that_a_node_starts_no_more_children_is_logged() {
         "the child's node is shutting down: starting the child on another node",
         &fields,
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_option_that_keeps_a_spec_from_being_sent_is_named() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    let _bridge = Bridge::between(&a, &b);
+    let supervisor = Supervisor::one_for_one().start(&b).await.unwrap();
+    let supervisor = a.pid::<Supervisor>(supervisor.any());
+
+    let child = || spec_on::<Counter>(Placement::Here, 1);
+    for (option, spec) in [
+        ("spec_on`", spec::<Counter>(1)),
+        ("on_conflict`", child().on_conflict(OnConflict::Notify)),
+        ("may_start_pending`", child().may_start_pending()),
+        ("with_ref`", child().with_ref::<Counter>(&a).0),
+        ("strong_name`", child().strong_name("one")),
+    ] {
+        let listener = Log::default();
+        let _listening = listener.listen();
+        let error = supervisor.start_child(spec).await.unwrap_err();
+        assert!(error.to_string().contains(option), "{error}");
+
+        let lines = lines_containing(&listener, "cannot be sent");
+        assert!(matches!(&lines[..], [line] if line.contains(option)), "{option}: {lines:?}");
+    }
 }
 
 /// The values that are dropped here panic, which is logged.
