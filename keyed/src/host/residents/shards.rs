@@ -42,13 +42,21 @@ impl Host {
         self.service.apply(|state, now, outbox| state.give_way(now, shard, missed, outbox))
     }
 
-    /// A shard has opened, and has taken the values that came with it.
-    pub(in crate::host) fn adopt_residents(&mut self, shard: Shard, cx: &Cx<Self>) {
+    /// Takes the values that have come with a shard which opens, and notes which residents begin again.
+    pub(in crate::host) fn adopt_shard(&mut self, shard: Shard, cx: &Cx<Self>) {
         if self.residents.is_none() {
-            return;
+            return self.unpack(shard, cx);
         }
 
-        self.table.shard_mut(shard).residents.on_opened();
+        let rank = self.service.read(|state| state.rank(&self.kind, shard));
+        self.table.shard_mut(shard).residents.on_opening(rank);
+        self.unpack(shard, cx);
+        for key in self.table.shard_mut(shard).residents.on_opened() {
+            if !self.table.shard(shard).kept.contains(&key) {
+                self.refresh_resident(&key, cx);
+            }
+        }
+
         if let Some(lost) = self.service.read(|state| state.lost_owner(&self.kind, shard)) {
             for key in self.table.kept(shard) {
                 self.apply(&key, cx, |rules, view| rules.adopt(view, &lost));

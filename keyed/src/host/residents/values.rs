@@ -24,7 +24,7 @@ impl Host {
             self.drop_values(&value.key, &[value.encoded]);
             return None;
         };
-        if !self.decide(key, |rules, view| rules.admit(view, run))? {
+        if !self.decide(key, |rules, view| rules.on_value(view, run, &value.encoded))? {
             self.drop_values(key, &[value.encoded]);
             return None;
         }

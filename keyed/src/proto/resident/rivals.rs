@@ -8,14 +8,26 @@
 //!
 //! If the winner is lost meanwhile, its successor starts from the winner's checkpoint, and gets the loser's state as an event.
 
+use std::sync::Arc;
+
 use starlings_runtime::NodeInstance;
 use starlings_runtime::service::Encoded;
 
 use super::{Action, Incident, Origin, Run, ShardResidents, View};
+use crate::proto::side::Rank;
 
 impl ShardResidents {
-    pub(crate) const fn on_opened(&mut self) {
+    /// The shard is about to take the values that have come with it. Its states are from the claim before this host's, and overrule
+    /// a lower finish even before an instance has begun with them.
+    pub(crate) const fn on_opening(&mut self, rank: Rank) {
+        self.inherited_rank = Some(rank.saturating_sub(1));
+    }
+
+    /// Returns the ids that have come with the shard. Each needs a refresh, because a finish may have unlisted it.
+    pub(crate) fn on_opened(&mut self) -> Vec<Arc<str>> {
+        self.inherited_rank = None;
         self.is_unrivalled = true;
+        self.held.keys().cloned().collect()
     }
 
     /// A node has connected, which may hold the shard too.
@@ -36,8 +48,21 @@ impl ShardResidents {
         vec![Action::Count { incident: Incident::Restarted, has_checkpoint }]
     }
 
+    /// A state or casts of a run have arrived. Returns whether to keep them.
+    pub(crate) fn on_value(&mut self, view: &View<'_>, run: Run, value: &Encoded) -> bool {
+        let is_admitted = self.admit(view, run);
+
+        // Casts may have waited for a late instance, whose finish counts however often the shard has moved.
+        if is_admitted && !value.is_backlog() {
+            let inherited = self.inherited_rank;
+            let held = self.hold(view.id, run);
+            held.rank = held.rank.or(inherited);
+        }
+        is_admitted
+    }
+
     /// Another host has left something of a run. Returns `false` if this host knows that another run has the id.
-    pub(crate) fn admit(&mut self, view: &View<'_>, run: Run) -> bool {
+    fn admit(&mut self, view: &View<'_>, run: Run) -> bool {
         let known = [self.run(view), self.held_run(view.id)];
         if known.into_iter().flatten().any(|other| other != run) {
             return false;

@@ -97,6 +97,8 @@ struct Model {
     is_stopped: bool,
     highest_instance: Rank,
     highest_finish: Rank,
+    /// Whether the shard has moved without a state, so that nothing shows which rank the resident has reached.
+    is_forgotten: bool,
     violation: Option<&'static str>,
 }
 
@@ -131,7 +133,7 @@ impl Model {
     fn new(faults: u8) -> Self {
         let mut model = Self { faults_left: faults, is_quiet: true, ..Self::default() };
         model.hosts[0].last_claim = (0, 10);
-        model.claim(0);
+        model.claim(0, None);
         model.start_run(0);
         model
     }
@@ -183,10 +185,10 @@ impl Model {
             Step::Move(from, to) => {
                 self.faults_left -= u8::from(!self.is_quiet);
                 let values = self.release(from, false);
-                self.claim(to);
-                self.unpack(to, values, None);
+                self.is_forgotten |= values.as_ref().is_none_or(|(_, states)| states.is_empty());
+                self.claim(to, values);
             }
-            Step::Claim(host) => self.claim(host),
+            Step::Claim(host) => self.claim(host, None),
             Step::Kill(host) => {
                 self.lose(host);
                 self.hosts[host] = Host { is_dead: true, ..Host::default() };
@@ -349,7 +351,7 @@ impl Model {
         self.peers(host).find(|peer| order(*peer) > order(host))
     }
 
-    fn claim(&mut self, host: usize) {
+    fn claim(&mut self, host: usize, values: Option<(Run, Vec<Changes>)>) {
         let (last_owner, mut last) = self.hosts[host].last_claim;
         let own = &self.hosts[host];
         let run = own.replica.record().run();
@@ -366,6 +368,8 @@ impl Model {
             self.hosts[one].last_claim = (host, rank);
         }
         self.hosts[host].claim = Some(rank);
+        self.hosts[host].rules.on_opening(rank);
+        self.unpack(host, values, None);
         self.hosts[host].rules.on_opened();
         if last_owner != host && self.peers(host).all(|peer| peer != last_owner) {
             self.apply(host, |rules, view| rules.adopt(view, &node(last_owner)));
@@ -401,7 +405,7 @@ impl Model {
             self.give_newer_checkpoint(host, Origin { run, rank });
         }
         for value in values {
-            if !self.decide(host, |rules, view| rules.admit(view, run)) {
+            if !self.decide(host, |rules, view| rules.on_value(view, run, &encoded(value))) {
                 continue;
             }
             let own = &mut self.hosts[host];
@@ -613,7 +617,8 @@ impl Model {
         let replica = self.hosts.iter().find(|host| !host.is_dead).unwrap().replica.clone();
         match &running[..] {
             [] => {
-                self.check(is_over, LOST_RESIDENT);
+                let may_be_over = is_over || (self.is_forgotten && self.highest_finish > 0);
+                self.check(may_be_over, LOST_RESIDENT);
                 let is_clean = replica.slots().iter().all(|slot| *slot == Slot::Stop);
                 self.check(is_clean, "the roster keeps something of a run that is over");
             }
@@ -693,4 +698,27 @@ fn in_every_order_of_events_the_highest_state_wins() {
 #[ignore = "very slow"]
 fn in_every_order_of_events_the_highest_state_wins_in_long_runs() {
     explore_all(6);
+}
+
+/// Sequence: the shard moved on the larger side just as the partition healed. The new owner saw the finish of the smaller side
+/// before its instance had begun, and dropped the resident.
+#[test]
+fn a_finish_on_the_smaller_side_does_not_end_a_resident_that_is_moving() {
+    use Step::*;
+    for prefix in [OWNER_CUT_OFF, STANDBY_CUT_OFF] {
+        let (absent, owner) = if matches!(prefix[2], CutOff(0)) { (0, 1) } else { (1, 0) };
+        let race = [Finish(absent), Elapse, Move(owner, 2), Heal, Send(absent, 2)];
+        assert_eq!(after(&[prefix, &race].concat(), 1).outcome(), Ok(()));
+    }
+}
+
+/// Goal: the checks can fail. The guarantees do not cover these schedules.
+#[test]
+fn two_faults_can_lose_a_change_or_a_resident() {
+    use Step::*;
+    let even_split = [Change(0), Confirm(0), Change(0), CutOff(1), Confirm(0), Kill(0)];
+    assert_eq!(after(&even_split, 2).outcome(), Err(LOST_CHANGE));
+
+    let winner_lost = [OWNER_CUT_OFF, &[Finish(0), Elapse, Kill(1)]].concat();
+    assert_eq!(after(&winner_lost, 2).outcome(), Err(LOST_RESIDENT));
 }
