@@ -32,7 +32,8 @@ const KEYED: &[&str] = &[
     "dropped_values",
 ];
 
-const RESIDENTS: &[&str] = &["kind", "id", "state", "pid", "failures", "last_error"];
+const RESIDENTS: &[&str] =
+    &["kind", "id", "state", "pid", "failures", "last_error", "age", "start_reason"];
 
 pub(crate) fn add(node: &Node) {
     Reports::of(node).add("keyed", KEYED, fill);
@@ -78,7 +79,7 @@ async fn fill_residents(node: Node, mut rows: Rows) -> Rows {
 
         let began = Instant::now();
         statuses.sort_unstable_by(|one, other| one.id.cmp(&other.id));
-        for ResidentStatus { id, state, pid, failures, last_error } in statuses {
+        for ResidentStatus { id, state, pid, failures, last_error, age, start_reason } in statuses {
             rows.push([
                 kind.as_str().into(),
                 Cell::from(&*id),
@@ -86,6 +87,8 @@ async fn fill_residents(node: Node, mut rows: Rows) -> Rows {
                 pid.into(),
                 failures.into(),
                 last_error.as_deref().into(),
+                age.into(),
+                start_reason.into(),
             ]);
         }
         rows.note_cost(began.elapsed());

@@ -18,6 +18,7 @@ pub(super) enum Trouble {
     Kill,
     Skew,
     KeepsFailing,
+    OwnShutdown,
 }
 
 #[derive(Debug)]
@@ -43,6 +44,7 @@ impl Trouble {
             Self::KeepsFailing => {
                 "a resident keeps failing; if the cause is this node, move its residents with `evacuate_keys`"
             }
+            Self::OwnShutdown => "a resident has exited with `Shutdown`, and so is restarted",
             Self::Skew => {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"
             }
@@ -51,7 +53,7 @@ impl Trouble {
     }
 
     /// The label under which the report `problems` lists this failure. The runtime already records crashes, and an
-    /// overrun or a skew loses nothing.
+    /// overrun, a skew or a restart after `Shutdown` loses nothing.
     const fn problem_kind(self) -> Option<&'static str> {
         match self {
             Self::FailedStart => Some("KeyedNotStarted"),
@@ -59,7 +61,7 @@ impl Trouble {
             Self::NoRoom => Some("KeyedFull"),
             Self::Kill => Some("KeyedKilled"),
             Self::KeepsFailing => Some("ResidentKeepsFailing"),
-            Self::Overrun | Self::Crash | Self::Skew => None,
+            Self::Overrun | Self::Crash | Self::Skew | Self::OwnShutdown => None,
         }
     }
 }

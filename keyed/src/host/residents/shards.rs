@@ -49,7 +49,8 @@ impl Host {
         }
 
         let rank = self.service.read(|state| state.rank(&self.kind, shard));
-        self.table.shard_mut(shard).residents.on_opening(rank);
+        let listed = self.table.kept(shard);
+        self.table.shard_mut(shard).residents.on_opening(rank, listed);
         self.unpack(shard, cx);
         for key in self.table.shard_mut(shard).residents.on_opened() {
             if !self.table.shard(shard).kept.contains(&key) {

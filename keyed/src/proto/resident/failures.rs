@@ -112,7 +112,7 @@ impl Failures {
     }
 }
 
-fn is_excused(reason: &ExitReason) -> bool {
+pub(super) fn is_excused(reason: &ExitReason) -> bool {
     let excused = [ExitReason::REPLACED, ExitReason::NO_STORE];
     reason.is_caused_by_passivation() || excused.contains(&reason.kind())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings_runtime::service::Encoded;
 use starlings_runtime::{ExitReason, SpawnError};
 
-use super::{Action, Held, Origin, Record, Run, ShardResidents, View};
+use super::{Action, LastStart, Origin, Record, Run, ShardResidents, StartReason, View};
 use crate::proto::life::{End, Ending};
 
 /// The end of an instance whose run is over. It must not delay the next run.
@@ -61,12 +61,20 @@ impl ShardResidents {
     ) -> Result<Option<Beginning>, SpawnError> {
         let Some(tenure) = self.tenures.get_mut(&instance) else { return Ok(None) };
         let Some(origin) = tenure.origin else { return Ok(None) };
-        if let Some(held) = self.held.get_mut(view.id) {
-            held.rank = Some(origin.rank);
-        }
-
         let checkpoint = view.checkpoints.highest_state(origin.run);
         let start_from = if inherited.is_none() { checkpoint.clone() } else { None };
+
+        let reason = match self.next_starts.remove(view.id) {
+            // A host that leaves as planned hands its checkpoint on. A new host may never have seen the one that was lost.
+            Some(StartReason::Move) if start_from.is_some() => StartReason::LostNode,
+            Some(reason) => reason,
+            None => StartReason::First,
+        };
+        if let Some(held) = self.held.get_mut(view.id) {
+            held.rank = Some(origin.rank);
+            held.last_start = Some(LastStart { at: view.now, reason });
+        }
+
         let mut first_checkpoint = None;
         if let Some(check) = check {
             checkpoint.as_ref().map_or(Ok(()), &check)?;
@@ -117,12 +125,7 @@ impl ShardResidents {
             && Some(origin.run) == self.run(view)
         {
             if !ending.reason.as_ref().is_some_and(ExitReason::is_normal) {
-                let end = match self.current_mut(view, instance) {
-                    Some(held) => held.failures.judge(view.now, ending, &mut actions),
-                    None => ending.end,
-                };
-                actions.push(Action::Ended { instance, end });
-                return actions;
+                return self.on_exit_within_run(view, instance, ending);
             }
             actions.push(Action::WriteFinish(origin));
             finished = Some(origin.run);
@@ -151,7 +154,29 @@ impl ShardResidents {
         self.tenures.remove(&instance)?.origin
     }
 
-    fn current_mut(&mut self, view: &View<'_>, instance: u64) -> Option<&mut Held> {
-        if view.current == Some(instance) { self.held.get_mut(view.id) } else { None }
+    /// The resident starts again, here or on the next host of its shard.
+    fn on_exit_within_run(
+        &mut self,
+        view: &View<'_>,
+        instance: u64,
+        ending: Ending,
+    ) -> Vec<Action> {
+        if view.is_open {
+            let reason = StartReason::after(ending.reason.as_ref());
+            self.next_starts.entry(view.id.into()).or_insert(reason);
+        }
+
+        let mut actions = Vec::new();
+        let end = match self.held.get_mut(view.id) {
+            Some(held) if view.current == Some(instance) => {
+                if ending.reason == Some(ExitReason::Shutdown) && !view.is_retiring {
+                    actions.push(Action::ReportShutdown);
+                }
+                held.failures.judge(view.now, ending, &mut actions)
+            }
+            Some(_) | None => ending.end,
+        };
+        actions.push(Action::Ended { instance, end });
+        actions
     }
 }

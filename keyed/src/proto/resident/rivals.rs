@@ -13,14 +13,15 @@ use std::sync::Arc;
 use starlings_runtime::NodeInstance;
 use starlings_runtime::service::Encoded;
 
-use super::{Action, Incident, Origin, Run, ShardResidents, View};
+use super::{Action, Incident, Origin, Run, ShardResidents, StartReason, View};
 use crate::proto::side::Rank;
 
 impl ShardResidents {
     /// The shard is about to take the values that have come with it. Its states are from the claim before this host's, and overrule
     /// a lower finish even before an instance has begun with them.
-    pub(crate) const fn on_opening(&mut self, rank: Rank) {
+    pub(crate) fn on_opening(&mut self, rank: Rank, listed: Vec<Arc<str>>) {
         self.inherited_rank = Some(rank.saturating_sub(1));
+        self.next_starts = listed.into_iter().map(|id| (id, StartReason::Move)).collect();
     }
 
     /// Returns the ids that have come with the shard. Each needs a refresh, because a finish may have unlisted it.
@@ -41,6 +42,7 @@ impl ShardResidents {
             return Vec::new();
         };
 
+        self.next_starts.insert(view.id.into(), StartReason::LostNode);
         let has_checkpoint = view.checkpoints.of_run(run).next().is_some();
         if !has_checkpoint {
             self.hold(view.id, run).stands_in_for = Some(lost.clone());
@@ -53,10 +55,11 @@ impl ShardResidents {
         let is_admitted = self.admit(view, run);
 
         // Casts may have waited for a late instance, whose finish counts however often the shard has moved.
-        if is_admitted && !value.is_backlog() {
-            let inherited = self.inherited_rank;
-            let held = self.hold(view.id, run);
-            held.rank = held.rank.or(inherited);
+        if is_admitted
+            && !value.is_backlog()
+            && let Some(inherited) = self.inherited_rank
+        {
+            self.hold(view.id, run).rank.get_or_insert(inherited);
         }
         is_admitted
     }
@@ -93,7 +96,11 @@ impl ShardResidents {
         let Some(held) = self.held.get_mut(id) else { return false };
         let Some(original) = held.stands_in_for.take() else { return false };
         let has_begun = held.rank.is_some();
-        has_begun && is_empty && has_returned(original)
+        let must_restart = has_begun && is_empty && has_returned(original);
+        if must_restart {
+            self.next_starts.insert(id.into(), StartReason::Conflict);
+        }
+        must_restart
     }
 
     /// Another host has handed on all that it had of a run.

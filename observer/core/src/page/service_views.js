@@ -8,6 +8,8 @@ const listingOfSome = (columns, report, rows, empty) => listing(columns, { ...re
 /** The report `residents` has the kind and the id in two columns, so `kind/` finds the kind, and `kind/id` the id. */
 const residentFilter = text => text?.split('/').filter(part => part).at(-1);
 
+const START_REASONS = { first: 'first start', crash: 'crashed', exit: 'exited', move: 'moved', lost_node: 'node was lost', conflict: 'ran twice' };
+
 const keyed = {
   title: 'Keyed',
   // Each host of keyed actors opens a cache of its kept keys or its residents.
@@ -23,6 +25,7 @@ const keyed = {
       counter('failed_starts', 'Failed starts', { warn: 1 }), counter('refused', 'Refused as full', { warn: 1 }), counter('crashes', 'Crashes', { warn: 1 })];
     const rows = kinds.rows.sort((one, other) => byName(one.kind, other.kind) || byName(one.from, other.from));
     const RESIDENT = [{ key: 'kind', title: 'Keyed actor type', long: true }, { key: 'id', title: 'Id', long: true }, NODE, { key: 'state', title: 'State' }, PID,
+      { key: 'age', title: 'Since last start', as: 'span' }, { key: 'start_reason', title: 'Started because', show: row => START_REASONS[row.start_reason] ?? row.start_reason },
       counter('failures', 'Failures in a row', { warn: 1 }), { key: 'last_error', title: 'Last error', long: true }];
     const residentCards = residents.heads.some(head => head.isKnown)
       ? [card('residents', 'Residents', 'those that keep failing first', listingOfSome(RESIDENT, residents, residents.rows, 'No resident matches.'))] : [];

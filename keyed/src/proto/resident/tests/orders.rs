@@ -368,7 +368,7 @@ impl Model {
             self.hosts[one].last_claim = (host, rank);
         }
         self.hosts[host].claim = Some(rank);
-        self.hosts[host].rules.on_opening(rank);
+        self.hosts[host].rules.on_opening(rank, Vec::new());
         self.unpack(host, values, None);
         self.hosts[host].rules.on_opened();
         if last_owner != host && self.peers(host).all(|peer| peer != last_owner) {
@@ -493,6 +493,7 @@ impl Model {
             Action::Prompt
             | Action::AwaitRival
             | Action::Count { .. }
+            | Action::ReportShutdown
             | Action::ReportSeries(_)
             | Action::ReportFailedStart(_) => {}
         }
