@@ -15,7 +15,9 @@ const END_OF_RUN: End = End::Exit { was_used: true, is_young: false };
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tenure {
     /// It is `None` if the run had ended when the instance was created.
-    origin: Option<Origin>,
+    pub(super) origin: Option<Origin>,
+    /// Whether this host has ended the run while the instance was alive, by a stop or by a finish before its exit.
+    pub(super) ends_here: bool,
     /// Set when `init` begins, if the kind declares checkpoints.
     is_recording: bool,
 }
@@ -41,7 +43,8 @@ impl ShardResidents {
             self.hold(id, run);
         }
 
-        let earlier = self.tenures.insert(instance, Tenure { origin, is_recording: false });
+        let earlier =
+            self.tenures.insert(instance, Tenure { origin, ends_here: false, is_recording: false });
         debug_assert!(earlier.is_none(), "two instances have one number");
         is_other_run
     }
@@ -129,6 +132,8 @@ impl ShardResidents {
             }
             actions.push(Action::WriteFinish(origin));
             finished = Some(origin.run);
+        } else if tenure.ends_here && view.record.finish == tenure.origin {
+            finished = tenure.origin.map(|origin| origin.run);
         }
 
         actions.extend([Action::Refresh, Action::ConfirmEnd { instance, finished }]);

@@ -109,6 +109,15 @@ impl Reach {
         if waited < ALL_HOSTS_WAIT { hosts } else { hosts.min(2) }
     }
 
+    /// Whether more than half of the `hosts` are known to have the changes.
+    pub(crate) const fn is_majority(self, hosts: usize) -> bool {
+        match self {
+            Self::AllHosts => true,
+            Self::TwoHosts => hosts < 4,
+            Self::ThisHost => false,
+        }
+    }
+
     /// Judges the outcome of a wait for `needed` of the hosts.
     pub(crate) const fn of(has_succeeded: bool, needed: usize, hosts: usize) -> Self {
         match has_succeeded {

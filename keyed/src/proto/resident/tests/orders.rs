@@ -35,6 +35,8 @@ enum Step {
     Refresh(usize),
     Crash(usize),
     Finish(usize),
+    /// The same, but its `terminate` asks for its fate, as that of an instance which the host stops always does.
+    FinishAndAsk(usize),
     ConfirmEnd(usize),
     Stop(usize),
     /// The id is started again.
@@ -99,6 +101,8 @@ struct Model {
     highest_finish: Rank,
     /// Whether the shard has moved without a state, so that nothing shows which rank the resident has reached.
     is_forgotten: bool,
+    /// The runs of which an instance was told that they end.
+    told_of_end: Vec<Run>,
     violation: Option<&'static str>,
 }
 
@@ -118,7 +122,7 @@ fn steps() -> Vec<Step> {
     use Step::*;
     let mut steps = vec![Heal, Elapse];
     for host in HOSTS {
-        let own = [Change, Confirm, Refresh, Crash, Finish, ConfirmEnd, Stop, Reuse];
+        let own = [Change, Confirm, Refresh, Crash, Finish, FinishAndAsk, ConfirmEnd, Stop, Reuse];
         steps.extend(own.into_iter().chain([Claim, Kill, CutOff, Yield]).map(|step| step(host)));
         for other in HOSTS.into_iter().filter(|other| *other != host) {
             steps.extend([Send(host, other), Move(host, other)]);
@@ -146,9 +150,11 @@ impl Model {
         let is_ending = |host| instance(host).is_some_and(|own| own.pending_end.is_some());
         let is_running = |host| instance(host).is_some() && !is_ending(host);
         match step {
-            Step::Change(host) | Step::Confirm(host) | Step::Crash(host) | Step::Finish(host) => {
-                is_running(host)
-            }
+            Step::Change(host)
+            | Step::Confirm(host)
+            | Step::Crash(host)
+            | Step::Finish(host)
+            | Step::FinishAndAsk(host) => is_running(host),
             Step::Send(from, to) => self.peers(from).any(|peer| peer == to),
             Step::Refresh(host) => is_alive(host),
             Step::ConfirmEnd(host) => is_ending(host),
@@ -179,6 +185,10 @@ impl Model {
             Step::Refresh(host) => self.apply(host, ShardResidents::refresh),
             Step::Crash(host) => self.exit(host, ExitReason::Killed),
             Step::Finish(host) => self.exit(host, ExitReason::Normal),
+            Step::FinishAndAsk(host) => {
+                self.ask_fate(host, true);
+                self.exit(host, ExitReason::Normal);
+            }
             Step::ConfirmEnd(host) => self.confirm_end(host),
             Step::Stop(host) => self.stop_run(host),
             Step::Reuse(host) => self.start_run(host),
@@ -231,6 +241,34 @@ impl Model {
         self.apply(host, |rules, view| rules.on_exit(view, number, ending));
     }
 
+    fn ask_fate(&mut self, host: usize, is_finishing: bool) {
+        let Instance { number, origin, .. } = *self.hosts[host].instance.as_ref().unwrap();
+        let mut departure = Departure {
+            instance: number,
+            is_finishing,
+            is_contested: self.hosts[host].side.is_contested(self.now),
+            has_other_hosts: self.peers(host).count() > 0,
+            is_node_leaving: false,
+            is_confirmed: None,
+        };
+        let verdict = self.decide(host, |rules, view| rules.on_fate_asked(view, departure));
+        let FateVerdict::Confirm { finish } = verdict else { return };
+        if let Some(origin) = finish {
+            self.put(host, Entry::Finish(origin));
+        }
+        self.send_to_all(host);
+
+        departure.is_confirmed = Some(true);
+        let verdict = self.decide(host, |rules, view| rules.on_fate_asked(view, departure));
+        if verdict == FateVerdict::Answer(ResidentFate::Ends) {
+            self.check(
+                !self.told_of_end.contains(&origin.run),
+                "two instances are told of one end",
+            );
+            self.told_of_end.push(origin.run);
+        }
+    }
+
     fn confirm_end(&mut self, host: usize) {
         self.send_to_all(host);
         let instance = self.hosts[host].instance.as_ref().unwrap();
@@ -259,6 +297,9 @@ impl Model {
         };
         self.is_stopped = true;
 
+        if stop.has_found {
+            self.decide(host, ShardResidents::on_stopped);
+        }
         self.put(host, Entry::Stop(stop));
         self.perform(host, Action::Remove);
         self.apply(host, ShardResidents::refresh);
@@ -477,6 +518,7 @@ impl Model {
             Action::Stop => {
                 let Some(instance) = &mut own.instance else { return };
                 if std::mem::take(&mut instance.is_current) && instance.pending_end.is_none() {
+                    self.ask_fate(host, false);
                     self.exit(host, ExitReason::Shutdown);
                 }
             }
@@ -624,7 +666,8 @@ impl Model {
                 self.check(is_clean, "the roster keeps something of a run that is over");
             }
             [Instance { origin, state, .. }] => {
-                self.check(!is_over, "the resident runs after its end");
+                let is_told = self.told_of_end.contains(&origin.run);
+                self.check(!is_over && !is_told, "the resident runs after its end");
                 self.check(self.has_confirmed(state.unwrap_or(0)), LOST_CHANGE);
                 let stored: Vec<_> = replica.with_checkpoints(|stored| {
                     stored.of_run(origin.run).map(|one| (one.origin, one.state())).collect()
