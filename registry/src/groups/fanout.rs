@@ -3,9 +3,11 @@
 //! This is a separate service, so that a burst of casts fills only its mailbox and delays neither joins nor
 //! registrations.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_bytes::{ByteBuf, Bytes};
 use starlings_replication::proto::batch::{Batch, Message, Need};
@@ -22,6 +24,31 @@ const FANOUT: &str = "starlings.fanout";
 
 /// The message number of a broadcast.
 const CAST: u32 = 1;
+
+/// How many [`FinishedGroups`] are remembered. A broadcast meets one only while the news of its member's exit is on its way,
+/// and is counted as lost if more groups than this finish meanwhile.
+const FINISHED_GROUPS_MAX: usize = 256;
+
+/// The groups from which the last local member to leave has ended for good, the latest last.
+#[derive(Debug, Default)]
+pub(super) struct FinishedGroups(Mutex<VecDeque<Key>>);
+
+impl FinishedGroups {
+    pub(super) fn on_left(&self, group: &Key, ends_for_good: bool) {
+        let mut groups = self.0.lock();
+        groups.retain(|other| other != group);
+        if ends_for_good {
+            groups.push_back(group.clone());
+        }
+        if groups.len() > FINISHED_GROUPS_MAX {
+            groups.pop_front();
+        }
+    }
+
+    fn contains(&self, group: &Key) -> bool {
+        self.0.lock().contains(group)
+    }
+}
 
 /// An encoded cast to a group.
 pub(super) struct Cast<'a> {
@@ -49,9 +76,10 @@ impl Cast<'_> {
     fn deliver(&self, node: &Node) {
         let group = self.group.as_str();
         let groups = Groups::find(node, self.scope);
-        let members = groups.map(|groups| groups.local_snapshot(group));
+        let members = groups.as_ref().map(|groups| groups.local_snapshot(group));
         let members = members.unwrap_or_default();
-        if members.is_empty() {
+        let has_finished = |groups: Groups| groups.0.effects().finished.contains(self.group);
+        if members.is_empty() && !groups.is_some_and(has_finished) {
             let why = format_args!("group {group}");
             let problem = Problem::loss("NoMember", self.scope, &why).described(
                 "the broadcasts arrived after their group's last member on this node had exited or left",

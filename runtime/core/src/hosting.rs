@@ -3,6 +3,7 @@
 pub(crate) mod backlog;
 pub(crate) mod crash_history;
 pub(crate) mod effects;
+pub(crate) mod final_exit;
 pub(crate) mod finished;
 pub(crate) mod gate;
 pub(crate) mod handoff;

@@ -49,10 +49,21 @@ pub(crate) struct Traced<M> {
 }
 
 /// What a message inherits from the code that sends it, and passes on to its handler.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Baggage {
     pub(crate) trace: Option<TraceContext>,
     pub(crate) token: Option<WorkToken>,
+    /// Set only for an actor that can [end for good](crate::hosting::final_exit).
+    pub(crate) is_broadcast: bool,
+}
+
+impl Baggage {
+    #[cold]
+    pub(super) fn of_broadcast(inherited: Option<Box<Self>>) -> Box<Self> {
+        let mut baggage = inherited.unwrap_or_default();
+        baggage.is_broadcast = true;
+        baggage
+    }
 }
 
 impl Overflow {
@@ -99,6 +110,10 @@ impl<M> Item<M> {
             Self::Traced(traced) => Some(traced.message),
             Self::Info(_) => None,
         }
+    }
+
+    pub(crate) fn is_marked_as_broadcast(&self) -> bool {
+        matches!(self, Self::Traced(traced) if traced.baggage.is_broadcast)
     }
 
     pub(crate) fn message(&self) -> Option<&M> {

@@ -28,7 +28,7 @@ impl<M: Send + 'static> Mailbox<M> {
     pub(crate) fn push_with_policy(
         &self,
         message: M,
-        baggage: Option<Box<Baggage>>,
+        mut baggage: Option<Box<Baggage>>,
         origin: Origin,
     ) -> Result<Dropped<M>, Refused<M>> {
         let mut locked = match self.shared.locked.try_lock() {
@@ -40,6 +40,9 @@ impl<M: Send + 'static> Mailbox<M> {
             return Err(Refused::Closed(message));
         }
 
+        if matches!(origin, Origin::Broadcast { .. }) && state.stopping.marks_broadcasts() {
+            baggage = Some(Baggage::of_broadcast(baggage));
+        }
         if origin.bytes() > 0 || !state.has_known_room() {
             let admission = self.admit(state, (self.guarded_method_of)(&message), origin);
             if admission != Admission::Append {
