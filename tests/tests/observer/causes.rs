@@ -142,6 +142,25 @@ fn a_supervised_failure_does_not_hide_keyed_actors_that_fail_alike() {
 }
 
 #[test]
+fn a_resident_shows_when_and_why_it_last_started() {
+    with_tills(|page, runtime, [a, _b]| {
+        let booths = a.keyed::<Till>("booths");
+        runtime.block_on(async {
+            let host = Keyed::<Till>::residents().shards(4).into_child("booths");
+            Supervisor::one_for_one().child(host).start(&a).await.unwrap();
+            booths.start("north", ()).await.unwrap();
+        });
+        page.shows("#tabs", &["Keyed"]);
+        page.click("Keyed");
+        page.shows("#residents tbody tr", &["north", "running", "first start"]);
+
+        runtime.block_on(async { booths.get("north").jam("out of paper".into()).unwrap() });
+        page.shows("#residents tbody tr", &["north", "crashed", "out of paper"]);
+        page.shows("#residents td[data-key=age]", &["s"]);
+    });
+}
+
+#[test]
 fn tables_that_cannot_be_saved_are_a_finding_with_the_cause() {
     let runtime = Runtime::new().unwrap();
     let folder = tempfile::tempdir().unwrap();
