@@ -69,7 +69,7 @@ impl Host {
             is_contested: has_lost || is_contested,
             has_other_hosts: hosts
                 .iter()
-                .any(|host| !host.is_local() && !host.is_on_leaving_node()),
+                .any(|host| !host.is_local() && !host.is_on_stopping_node()),
             is_node_leaving: node.is_leaving(),
             is_confirmed: asked.is_confirmed,
         })

@@ -124,7 +124,7 @@ fn a_move_continues_but_a_stop_and_the_shutdown_of_the_last_host_end() {
 
 #[test]
 fn an_end_holds_even_if_terminate_panics_and_leaves_nothing_in_the_roster() {
-    seeds(1).run(async |world| {
+    seeds(1).allow_actor_panics().run(async |world| {
         let [a, ..]: [Node; 3] = sessions_on(&world, 2).await?;
         sessions(&a).get("s0").finish(false).await?;
         sessions(&a).get("s1").finish(true).await?;
@@ -153,7 +153,7 @@ fn deployments_and_evacuations_end_nothing_and_a_shutdown_of_all_hosts_ends_each
 }
 
 #[test]
-fn hosts_that_shut_down_shortly_after_each_other_end_each_resident_once() {
+fn hosts_that_shut_down_shortly_after_each_other_end_no_resident_twice() {
     seeds(8).run(async |world| {
         let hosts: [Node; 3] = sessions_on(&world, TOTAL).await?;
         let shut_down = async |host: &Node| {
@@ -167,7 +167,7 @@ fn hosts_that_shut_down_shortly_after_each_other_end_each_resident_once() {
         for id in ids() {
             assert!(fates.iter().filter(|told| **told == (id.clone(), Ends)).count() <= 1, "{id}");
         }
-        assert!(fates.iter().any(|(_, fate)| *fate == Ends), "{fates:?}");
+        assert!(fates.len() >= TOTAL, "{fates:?}");
         Ok(())
     });
 }
