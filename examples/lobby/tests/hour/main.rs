@@ -15,7 +15,7 @@ mod player;
 mod protocol {
     pub use crate::lobby::protocol::{Event, Request, Scores};
 
-    thread_local!(static LAST_ID: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
+    thread_local!(pub static LAST_ID: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
 
     pub fn new_id() -> String {
         format!("{:032x}", LAST_ID.replace(LAST_ID.get() + 1))
@@ -61,9 +61,12 @@ async fn watch_for_half_an_hour(nodes: &[Node]) -> Fallible {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn an_hour_of_matches_with_a_rolling_restart_raises_no_problem_and_no_alert() {
-    World::seeds(1).run(async |world| {
+    // The check that a run repeats would double the time.
+    let runs = World::seeds(1).max_time(Duration::from_secs(4000)).allow_nondeterminism();
+    runs.run(async |world| {
+        protocol::LAST_ID.set(0);
         let mut nodes = world.start(["a", "b", "c"], start).await?;
         let balancer = Balancer::default();
         nodes.iter().for_each(|node| balancer.add(&world, node));

@@ -76,6 +76,7 @@ struct Instance {
     state: Option<Changes>,
     recording: Recording,
     is_current: bool,
+    has_exited: bool,
     /// Set while its exit waits for the other hosts, with the run that has finished.
     pending_end: Option<Option<Run>>,
 }
@@ -233,6 +234,7 @@ impl Model {
 
     fn exit(&mut self, host: usize, reason: ExitReason) {
         let Instance { number, origin, .. } = *self.hosts[host].instance.as_ref().unwrap();
+        self.hosts[host].instance.as_mut().unwrap().has_exited = true;
         if reason.is_normal() && origin.run == self.run {
             self.highest_finish = self.highest_finish.max(origin.rank);
         }
@@ -517,7 +519,7 @@ impl Model {
             Action::SetListed(is_listed) => own.is_listed = is_listed,
             Action::Stop => {
                 let Some(instance) = &mut own.instance else { return };
-                if std::mem::take(&mut instance.is_current) && instance.pending_end.is_none() {
+                if std::mem::take(&mut instance.is_current) && !instance.has_exited {
                     self.ask_fate(host, false);
                     self.exit(host, ExitReason::Shutdown);
                 }
@@ -566,6 +568,7 @@ impl Model {
             state,
             recording,
             is_current: true,
+            has_exited: false,
             pending_end: None,
         });
         if state.is_some() {
