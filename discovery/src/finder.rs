@@ -10,9 +10,11 @@ use starlings_runtime::{
     Backoff, ChildSpec, Cx, DownReason, NodeEvent, NodeId, TaskDone, TaskRef, Timeout, actor, spec,
 };
 use starlings_transport::{Responder, Transport};
+use tokio::net::lookup_host;
 use tokio::time::Instant;
 
 use crate::ipv6::Ipv4Listener;
+use crate::is_local;
 use crate::proto::places::{DiscoveredNode, Input, Output, State};
 use crate::strategy::{DiscoveryError, DiscoveryStrategy, LocalNode};
 
@@ -184,10 +186,10 @@ impl Finder {
     fn answered(&mut self, done: TaskDone<Result<Responder, String>>, cx: &mut Cx<Self>) {
         let Some(address) = self.probes.remove(&done.task) else { return };
         let input = match done.result.map_err(|reason| reason.to_string()).flatten() {
-            Ok(Responder::ThisProcess) => {
+            Ok(Responder::ThisNode) => {
                 Input::Answered { address, node: Some(cx.node().name().clone()) }
             }
-            Ok(Responder::Duplicate { is_later }) => Input::Duplicate { address, is_later },
+            Ok(Responder::LaterDuplicate) => Input::LaterDuplicate { address },
             Ok(Responder::Other(node)) => Input::Answered { address, node: Some(node) },
             Err(why) => {
                 tracing::debug!(node = %cx.node().name(), address, why, "no node answered at a discovered address");
@@ -279,14 +281,15 @@ impl Finder {
 
     fn probe(&mut self, address: String, cx: &mut Cx<Self>) {
         let Discovery { transport, state, .. } = &*self.discovery;
-        // The port mapper lists this node at the address that it has bound, which its certificate need not cover.
-        let is_own = transport.local_address() == Some(&address)
-            && state.lock().node_at(&address) == Some(cx.node().name());
-        let task = if is_own {
-            cx.task(std::future::ready(Ok::<_, String>(Responder::ThisProcess)))
-        } else {
-            cx.task(transport.probe(address.clone()))
-        };
+        let is_listed_as_own = state.lock().node_at(&address) == Some(cx.node().name());
+        let (transport, target) = (Arc::clone(transport), address.clone());
+        let task = cx.task(async move {
+            // This node need not trust its own certificate, and that certificate need not cover the address.
+            if is_listed_as_own && listens_at(&transport, &target).await {
+                return Ok(Responder::ThisNode);
+            }
+            transport.probe(target).await
+        });
         self.probes.insert(task, address);
     }
 
@@ -312,4 +315,17 @@ impl Finder {
         };
         self.polls.insert(cx.task(poll), strategy);
     }
+}
+
+/// Whether the node has bound this address, or listens on all addresses of a machine that has it.
+async fn listens_at(transport: &Transport, address: &str) -> bool {
+    if transport.local_address() == Some(address) {
+        return true;
+    }
+
+    let Some(all) = transport.address_of_all() else { return false };
+    let Ok(Ok(mut found)) = tokio::time::timeout(LOOK_MAX, lookup_host(address)).await else {
+        return false;
+    };
+    found.any(|at| at.port() == all.port() && (all.is_ipv6() || at.is_ipv4()) && is_local(at.ip()))
 }

@@ -38,6 +38,12 @@ impl Seal {
         let mut macs = self.0.iter().map(|mac| mac.clone().chain_update(body));
         macs.any(|mac| mac.verify_truncated_left(tag).is_ok()).then_some(body)
     }
+
+    /// Returns the seal of only that cookie with which the datagram was sealed. Its sender may know no other.
+    pub(crate) fn used_for(&self, datagram: &[u8]) -> Option<Self> {
+        let mut seals = self.0.iter().map(|mac| Self(vec![mac.clone()]));
+        seals.find(|seal| seal.open(datagram).is_some())
+    }
 }
 
 impl fmt::Debug for Seal {

@@ -1,6 +1,8 @@
 //! Whether a starting node has joined the peers that it knows of.
 
-use starlings_discovery::Ipv4Listener;
+use std::net::SocketAddr;
+
+use starlings_discovery::{Ipv4Listener, is_local};
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{Escaped, Node, NodeId};
 use starlings_transport::Responder;
@@ -72,7 +74,7 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
         let addresses = peers.iter().map(|peer| peer.address.as_str());
         let remedy = match ipv4.and_then(|listener| listener.remedy(addresses)) {
             Some(remedy) => format!("; all known addresses are IPv6, but {remedy}"),
-            None => DEAD_PEER_REMEDY.to_owned(),
+            None => silence_remedy(transport.local_address(), &missing),
         };
         return Err(alone(&format!("no peer answers at {address}"), &remedy));
     }
@@ -91,8 +93,8 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
 pub async fn check_address(node: &Node, address: &str) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
     let why = match transport.probe(address.to_owned()).await {
-        Ok(Responder::ThisProcess | Responder::Duplicate { is_later: false }) => return Ok(()),
-        Ok(Responder::Duplicate { is_later: true }) => return Err(displaced(node, address)),
+        Ok(Responder::ThisNode) => return Ok(()),
+        Ok(Responder::LaterDuplicate) => return Err(displaced(node, address)),
         Ok(Responder::Other(name)) => format!("{name} answers there"),
         Err(why) => why,
     };
@@ -103,9 +105,20 @@ pub async fn check_address(node: &Node, address: &str) -> Result<(), NotWorking>
         .because(format_args!("this node cannot reach itself at {address} ({why}): {remedy}")))
 }
 
+/// If one of the silent addresses is on this machine, a wrong port is more likely than a lost peer.
+fn silence_remedy(listening_on: Option<&str>, silent: &OrdSet<&String>) -> String {
+    let mut addresses = silent.iter().filter_map(|address| address.parse::<SocketAddr>().ok());
+    if let Some(own) = listening_on
+        && let Some(local) = addresses.find(|address| is_local(address.ip()))
+    {
+        return format!("; {local} is on this machine, where this node listens on {own}");
+    }
+    DEAD_PEER_REMEDY.to_owned()
+}
+
 fn displaced(node: &Node, address: &str) -> NotWorking {
     NotWorkingKind::Refused.because(format_args!(
-        "a process that started later answers at {} with the same node name, {}: {}",
+        "a process that started later answers at {} with the same node name, {}: {}; if this process is in fact the later one, its clock is behind",
         Escaped(address),
         node.name(),
         duplicates::REMEDY

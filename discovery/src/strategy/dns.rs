@@ -52,7 +52,9 @@ impl DiscoveryStrategy for Dns {
     ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let Self { name, port } = self.clone();
         Box::pin(async move {
-            let found = tokio::net::lookup_host((name, port)).await.map_err(DiscoveryError::of)?;
+            let found = tokio::net::lookup_host((name.as_str(), port)).await;
+            let found =
+                found.map_err(|error| DiscoveryError(format!("cannot resolve {name}: {error}")))?;
             Ok(found.map(|at| DiscoveredNode::at(at.ip(), at.port())).collect())
         })
     }

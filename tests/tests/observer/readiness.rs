@@ -137,6 +137,43 @@ async fn over_tls_the_earlier_of_two_processes_with_one_name_is_not_ready() {
     assert!(status == 503 && body.contains("the same node name, a@h"), "{body}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_does_not_probe_its_own_listener_where_it_is_listed_by_name() {
+    for host in ["127.0.0.1", "localhost"] {
+        // The node trusts only another certificate, so it would refuse its own probe.
+        let folder = tempfile::tempdir().unwrap();
+        let [own, other] =
+            [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+        let [certificate, key, trusted] = ["pem", "key", "ca"].map(|name| folder.path().join(name));
+        fs::write(&certificate, own.cert.pem()).unwrap();
+        fs::write(&key, own.signing_key.serialize_pem()).unwrap();
+        fs::write(&trusted, other.cert.pem()).unwrap();
+        let pipe = TlsPipe::new(Credentials::load(&certificate, &key, &trusted).unwrap());
+
+        let port = free_address().port();
+        let builder = pod("a@h", OLD).pipe(pipe).listen(format!("0.0.0.0:{port}"));
+        let node = builder.discover(format!("hosts:a@h={host}:{port}")).start().await.unwrap();
+        until(|| node.check_working().err(), Option::is_none);
+        assert_eq!(node.counters().read().refused_connections, 0);
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wrong_port_or_dns_name_in_the_discovery_settings_is_named() {
+    let address = free_address();
+    // The resolver rejects a name with an empty label without a query.
+    for (found, cause) in [
+        (format!("hosts:{address}"), format!("{address} is on this machine")),
+        ("dns:shop..invalid:4040".to_owned(), "cannot resolve shop..invalid".to_owned()),
+    ] {
+        let node = pod("a@h", OLD).discover(found).start().await.unwrap();
+        let why = || node.check_working().unwrap_err().to_string();
+        until(why, |why| why.contains(&cause) && !why.contains("kubectl"));
+        node.shutdown().await;
+    }
+}
+
 /// Starts a node that listens on `host`, and finds `found`. `PORT` stands for its own port.
 async fn on_all_addresses(host: &str, found: &str) -> Node {
     let port = free_address().port().to_string();

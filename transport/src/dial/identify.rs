@@ -9,11 +9,12 @@
 //! ```
 //!
 //! No addresses are compared, so a node recognizes itself behind NAT or a proxy. Every release answers both hellos. No proof is
-//! sent, so a probe starts no session, and its answer is not authenticated.
+//! sent, so a probe starts no session, and the name in its answer is not authenticated. The incarnation counts only with a tag
+//! that is made with the cookie.
 
 use std::sync::Arc;
 
-use starlings_runtime::{Incarnation, NodeId, NodeIdError, NodeInstance};
+use starlings_runtime::{NodeId, NodeIdError, NodeInstance};
 use tokio::time::timeout;
 
 use crate::greet;
@@ -21,19 +22,16 @@ use crate::hub::Hub;
 use crate::pipe::{Connection, DialError};
 use crate::proto::handshake::{Claim, Dialler, Failure, Party, probe_name};
 use crate::receiver::Receiver;
-use crate::wire::{self, CONTROL_LANE, Handshake, Refusal};
+use crate::wire::{self, CONTROL_LANE, Handshake, NONCE_BYTES, Refusal};
 
 /// Who has answered a probe.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Responder {
-    /// The process that has sent the probe.
-    ThisProcess,
-    /// Another process with this node's name.
-    Duplicate {
-        /// Whether it started after this one.
-        is_later: bool,
-    },
+    /// The process that has sent the probe, or any other with this node's name that is no `LaterDuplicate`.
+    ThisNode,
+    /// A process that has this node's name and cookie, and started later. Neither of the two is hidden.
+    LaterDuplicate,
     /// A node with another name.
     Other(NodeId),
 }
@@ -66,13 +64,14 @@ async fn probe<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Responder, Pr
     let nobody: NodeId = probe_name(session).parse().map_err(ProbeError::of::<NodeIdError>)?;
 
     let mut connection = pipe.dial(address).await?;
-    let name = match ask(hub, &mut connection, session, me.clone(), nobody.clone()).await? {
+    let nonce = greet::nonce().map_err(ProbeError::of)?;
+    let name = match ask(hub, &mut connection, session, me.clone(), nobody.clone(), nonce).await? {
         Some(Handshake::Refuse(Refusal::NotThisNode(name))) => name,
         Some(Handshake::Challenge(challenge)) => challenge.listener.node,
         answer => return Err(ProbeError::unexpected(answer)),
     };
     if name == nobody {
-        return Ok(Responder::ThisProcess);
+        return Ok(Responder::ThisNode);
     }
     if name != me.node {
         // A later dial cannot tell this from an address that has passed to another node.
@@ -81,19 +80,20 @@ async fn probe<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Responder, Pr
         }
         return Ok(Responder::Other(name));
     }
+    if hub.settings.party.hidden {
+        return Ok(Responder::ThisNode);
+    }
 
     connection = pipe.dial_beside(address, Some(&connection.remote_address)).await?;
-    let alias = NodeInstance { node: nobody, incarnation: Incarnation(0) };
-    let incarnation = match ask(hub, &mut connection, session, alias, name).await? {
-        Some(Handshake::Challenge(challenge)) => challenge.listener.incarnation,
-        answer => return Err(ProbeError::unexpected(answer)),
-    };
-    // A load balancer may have led the second connection to this process.
-    if incarnation == me.incarnation {
-        return Ok(Responder::ThisProcess);
+    let alias = NodeInstance { node: nobody, incarnation: me.incarnation };
+    match ask(hub, &mut connection, session, alias, name, hub.probe_nonce(session)).await? {
+        Some(Handshake::Challenge(answer)) if hub.is_from_later_duplicate(session, &answer) => {
+            hub.report_duplicate(answer.listener.incarnation, address);
+            Ok(Responder::LaterDuplicate)
+        }
+        Some(Handshake::Challenge(_)) => Ok(Responder::ThisNode),
+        answer => Err(ProbeError::unexpected(answer)),
     }
-    hub.report_duplicate(incarnation, address);
-    Ok(Responder::Duplicate { is_later: incarnation > me.incarnation })
 }
 
 /// Sends a hello, and returns the answer, or `None` if that does not decode.
@@ -103,11 +103,12 @@ async fn ask<R: Receiver>(
     session: u64,
     sender: NodeInstance,
     wanted: NodeId,
+    nonce: [u8; NONCE_BYTES],
 ) -> Result<Option<Handshake>, ProbeError> {
     let party = Party { me: sender.clone(), ..hub.settings.party() };
     let claim = Claim { peer: sender, session, lost: None, lane: CONTROL_LANE, lanes: party.lanes };
     let cookie = hub.settings.cookie.clone();
-    let dialler = Dialler::new(party, cookie, wanted, &claim, Vec::new(), hub.probe_nonce());
+    let dialler = Dialler::new(party, cookie, wanted, &claim, Vec::new(), nonce);
     let bytes = greet::ask(connection, dialler.hello()).await.map_err(ProbeError::of)?;
     Ok(wire::decode(&bytes))
 }

@@ -4,7 +4,7 @@ use starlings::nodes::{NodeBuilder, NotWorkingKind};
 use starlings::pipe::{MemoryNetwork, Pipe as _};
 use starlings::prelude::*;
 use starlings_fixtures::{paused, secs};
-use tokio::io::{copy_bidirectional, join};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional, join};
 use tokio::time::{sleep, timeout};
 
 use super::Warnings;
@@ -44,6 +44,8 @@ async fn of_replicas_that_start_together_only_the_latest_running_one_works() {
         let why = b.check_working().unwrap_err();
         assert_eq!(why.kind(), NotWorkingKind::Refused);
         assert!(why.to_string().contains("started later answers at memory:c"), "{why}");
+        assert!(why.to_string().contains("its own host name"), "{why}");
+        assert!(why.to_string().contains("its clock is behind"), "{why}");
 
         c.shutdown().await;
         assert_eq!([works(&a).await, works(&b).await], [false, true]);
@@ -77,23 +79,83 @@ async fn a_working_node_keeps_working_and_reports_a_later_process() {
     }
 }
 
+/// Both probe each other. The first pair has no common cookie, and the others are at neighbouring steps of a rotation.
 #[tokio::test(start_paused = true)]
-async fn the_later_process_warns_if_the_earlier_one_keeps_running() {
-    let (network, warnings) = (MemoryNetwork::default(), Warnings::listen());
-    let _earlier = replica(&network, "a").start().await.unwrap();
-    let _later = start(&network, "b", "memory:a").await;
-    sleep(secs(600)).await;
-    assert!(warnings.only("an earlier process").contains("memory:a"));
+async fn only_a_process_with_a_common_cookie_is_a_duplicate() {
+    const NEW: &str = "the next cookie of these replicas";
+    for (of_earlier, of_later, is_duplicate) in [
+        (&[COOKIE][..], &[NEW][..], false),
+        (&[COOKIE], &[COOKIE, NEW], true),
+        (&[COOKIE, NEW], &[NEW, COOKIE], true),
+        (&[NEW, COOKIE], &[NEW], true),
+        (&[COOKIE], &[NEW, COOKIE], true),
+    ] {
+        let network = MemoryNetwork::default();
+        let builder = |place, cookies: &[&'static str]| {
+            let builder = Node::builder("shop@h").cookies(cookies.to_vec()).port_mapper(None);
+            let builder = builder.without_own_threads().pipe(network.pipe(place));
+            builder.listen(format!("memory:{place}")).discover("hosts:memory:a,memory:b")
+        };
+        let earlier = builder("a", of_earlier).start().await.unwrap();
+        let later = builder("b", of_later).start().await.unwrap();
+        sleep(secs(5)).await;
+        assert_eq!([!works(&earlier).await, has_problem(&earlier)], [is_duplicate; 2]);
+        assert!(works(&later).await && !has_problem(&later));
+    }
+}
+
+/// A tag fills half of a nonce, and leaves zeros in the rest. The handshake's nonces are random throughout.
+#[tokio::test(start_paused = true)]
+async fn neither_a_first_hello_nor_the_answer_to_another_cookie_has_a_tag() {
+    let network = MemoryNetwork::default();
+    let pipe = network.pipe("proxy");
+    let proxy = pipe.listen("memory:proxy").await.unwrap();
+    let _node = replica(&network, "a").start().await.unwrap();
+    let other = replica(&network, "b").cookie("the cookie of another cluster");
+    let _other = other.discover("hosts:memory:proxy").start().await.unwrap();
+
+    let mut tags = Vec::new();
+    for _ in 0..2 {
+        let mut near = proxy.accept().await.unwrap();
+        let mut far = pipe.dial("memory:a").await.unwrap();
+        for (read, write) in [(&mut near.read, &mut far.write), (&mut far.read, &mut near.write)] {
+            let length = read.read_u32_le().await.unwrap();
+            let mut message = vec![0; usize::try_from(length).unwrap()];
+            read.read_exact(&mut message).await.unwrap();
+            tags.push(message.ends_with(&[0; 16]));
+            write.write_all(&[&length.to_le_bytes()[..], &message].concat()).await.unwrap();
+            write.shutdown().await.unwrap();
+        }
+    }
+    assert_eq!(tags, [false, false, true, false]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_probe_without_the_cookie_causes_no_error() {
+async fn a_hidden_node_is_no_duplicate() {
+    for is_tool_later in [true, false] {
+        let network = MemoryNetwork::default();
+        let builder = |place, is_hidden| {
+            let builder = replica(&network, place).discover("hosts:memory:a,memory:b");
+            if is_hidden { builder.hidden() } else { builder }
+        };
+        let earlier = builder("a", !is_tool_later).start().await.unwrap();
+        let later = builder("b", is_tool_later).start().await.unwrap();
+        starlings::discovery::node_at(&later, "memory:a").await.unwrap();
+        sleep(secs(5)).await;
+        assert!(works(&earlier).await && !has_problem(&earlier));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_probes_of_a_duplicate_are_not_counted_as_refused_connections() {
     let network = MemoryNetwork::default();
-    let earlier = replica(&network, "a").start().await.unwrap();
-    let later = replica(&network, "b").cookie("the cookie of another cluster");
-    let _later = later.discover("hosts:memory:a").start().await.unwrap();
-    sleep(secs(5)).await;
-    assert!(works(&earlier).await && !has_problem(&earlier));
+    let earlier = start(&network, "a", "memory:a,memory:b").await;
+    let later = start(&network, "b", "memory:a,memory:b").await;
+    sleep(secs(60)).await;
+    assert!(has_problem(&earlier));
+    for node in [earlier, later] {
+        assert_eq!(node.counters().read().refused_connections, 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,11 +164,11 @@ async fn a_replacement_starts_quietly_beside_a_predecessor_that_is_stopping() {
     let old = start(&network, "a", "memory:a,shop@h=memory:b").await;
     assert!(works(&old).await);
     // The runner does this at the signal.
-    old.limit_shutdown(secs(30));
+    old.limit_shutdown(secs(300));
     let new = start(&network, "b", "memory:a,memory:b").await;
     assert!(works(&new).await);
 
-    sleep(secs(20)).await;
+    sleep(secs(180)).await;
     old.shutdown().await;
     sleep(secs(600)).await;
     assert_eq!(warnings.containing(""), [""; 0]);
