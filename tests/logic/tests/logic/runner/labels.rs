@@ -57,3 +57,18 @@ fn an_empty_value_and_a_zone_in_capitals_are_warned_about() {
 
     assert!(parse("ZONE=a").unwrap().warnings().concat().contains("lower case"));
 }
+
+#[test]
+fn a_name_close_to_a_variable_that_was_added_later_is_only_warned_about() {
+    for (name, nearest) in [
+        ("STARLINGS_LABEL", "STARLINGS_LABELS"),
+        ("STARLINGS_LEVELS", "STARLINGS_LABELS"),
+        ("STARLINGS_LABELS_FILE", "STARLINGS_LABELS"),
+        ("STARLING_LABELS", "STARLINGS_LABELS"),
+        ("STARLINGS_RECOVER", "STARLINGS_RECOVERY"),
+    ] {
+        let settings = Settings::parse_without_store("shop", [(name, "x")]).unwrap();
+        assert!(settings.warnings().concat().contains(&format!("is {nearest}")), "{name}");
+    }
+    assert!(Settings::parse_without_store("shop", [("STARLINGS_TABLE", "x")]).is_err());
+}
