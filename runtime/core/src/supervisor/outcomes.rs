@@ -1,9 +1,8 @@
 //! Records the outcomes of starts, and shows the failed ones in the log and in the node's reports.
 
-use super::child::ChildSpec;
 use super::child_record::RemoteInstance;
 use super::journal::record_in_journal;
-use super::placement::Placement;
+use super::placement::has_labels;
 use super::{Supervisor, failures};
 use crate::actor::context::Cx;
 use crate::diagnostics::problems::Problem;
@@ -32,7 +31,7 @@ impl Supervisor {
         let supervisor = self.reports.supervisor();
         let child = record.spec.id.as_str();
 
-        let Input::StartFailed { error, .. } = report else {
+        let Input::StartFailed { error, explanation, .. } = report else {
             record.setbacks = None;
             if let Input::Started { pid, .. } = report {
                 record.has_started = true;
@@ -64,7 +63,7 @@ impl Supervisor {
 
         let why = match panic {
             Some(panic) => format!("the placement function panicked: {panic}"),
-            None => describe(error, &record.spec),
+            None => explanation.as_deref().map_or_else(|| error.to_string(), str::to_owned),
         };
         let is_new = setbacks.logged != why;
         setbacks.logged.clone_from(&why);
@@ -98,14 +97,30 @@ impl Supervisor {
             Problem::error("ChildPending", child, error).of(supervisor).described(what),
         );
     }
-}
 
-/// Returns the text of an error. If no node was found, it also names the labels that the child needs.
-fn describe(error: &SpawnError, spec: &ChildSpec) -> String {
-    if let SpawnError::NoPlace { .. } = error
-        && let Some(Ok(labels)) = spec.placement.as_ref().and_then(Placement::labels)
-    {
-        return format!("the child needs a node with the labels {labels}, but {error}");
+    /// Returns a better text than the error's own, if no node was found for a child that needs labels.
+    pub(super) fn explain(
+        &self,
+        key: ChildKey,
+        error: &SpawnError,
+        cx: &Cx<Self>,
+    ) -> Option<Box<str>> {
+        let SpawnError::NoPlace { .. } = error else { return None };
+        let spec = &self.records.get(&key)?.spec;
+        let labels = spec.placement.as_ref()?.labels()?.as_ref().ok()?;
+
+        let node = cx.node();
+        let peers = node.nodes();
+        if peers.iter().chain([node.name()]).any(|target| has_labels(node, target, labels)) {
+            return Some(
+                format!("the child needs a node with the labels {labels}, but {error}").into(),
+            );
+        }
+
+        let mut text = format!("no connected node has the labels {labels}: start a node with them");
+        if self.driver.state.is_initializing() && !spec.may_start_pending {
+            text += ", or call `may_start_pending` on the child's spec, so that its supervisor starts without it";
+        }
+        Some(text.into())
     }
-    error.to_string()
 }

@@ -188,7 +188,7 @@ impl Reporter {
         let input = match outcome {
             Ok(pid) => return self.reports.push_started(key, &pid),
             Err(SpawnError::InitFailed(ExitReason::Normal)) => Input::Ignored { key },
-            Err(error) => Input::StartFailed { key, error },
+            Err(error) => Input::StartFailed { key, error, explanation: None },
         };
         self.reports.push(Report::Start(key, input));
     }
@@ -200,7 +200,10 @@ impl Drop for Reporter {
             let error = SpawnError::InitFailed(ExitReason::error(
                 "the child's start was interrupted before it finished",
             ));
-            self.reports.push(Report::Start(self.key, Input::StartFailed { key: self.key, error }));
+            self.reports.push(Report::Start(
+                self.key,
+                Input::StartFailed { key: self.key, error, explanation: None },
+            ));
         }
     }
 }

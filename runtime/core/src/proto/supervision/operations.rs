@@ -169,6 +169,7 @@ impl State {
         now: Duration,
         key: ChildKey,
         error: SpawnError,
+        explanation: Option<&str>,
         outbox: &mut Outbox,
     ) {
         if !self.is_starting(key) {
@@ -209,7 +210,8 @@ impl State {
 
         match operation.purpose {
             Purpose::Init if !child.is_standby() && !child.is_waiting_out_outage => {
-                let why = format_args!("the child {:?} did not start: {error}", child.label());
+                let cause = explanation.map_or_else(|| error.to_string(), str::to_owned);
+                let why = format_args!("the child {:?} did not start: {cause}", child.label());
                 let reason = ExitReason::error(why);
                 let lacks_node =
                     matches!(error, SpawnError::NoPlace { .. } | SpawnError::NoConnection(_));

@@ -50,7 +50,7 @@ fn children_spread_over_the_matching_nodes_and_never_fall_back() {
         sleep(secs(60)).await;
         assert_eq!(places(&boss), [""; 0]);
         let cause = pending_cause(&boss).await;
-        assert!(cause.contains("role=gpu,zone=a"), "{cause}");
+        assert!(cause.ends_with("the labels role=gpu,zone=a: start a node with them"), "{cause}");
 
         world.restart(&g1).await.unwrap();
         sleep(secs(10)).await;
@@ -82,7 +82,9 @@ fn without_a_match_a_start_fails_unless_the_child_may_start_pending() {
         let began = Instant::now();
         let tree = Supervisor::one_for_one().child(trainer("one").start_timeout(secs(3)));
         let error = tree.start(&boss).await.unwrap_err().to_string();
-        assert!(error.contains("no available node") && began.elapsed() >= secs(3), "{error}");
+        assert!(began.elapsed() >= secs(3));
+        assert!(error.contains("no connected node has the labels role=gpu,zone=a"), "{error}");
+        assert!(error.contains("may_start_pending") && !error.contains("spawnable"), "{error}");
 
         let tree = Supervisor::one_for_one().child(trainer("one").may_start_pending());
         let top = tree.start(&boss).await.unwrap();

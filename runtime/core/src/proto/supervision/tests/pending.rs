@@ -52,7 +52,10 @@ fn under_an_intensity_that_was_set_only_the_lack_of_a_node_is_not_counted() {
         let key = run.running(patient("c"), 1);
         assert_eq!(run.exited(1, ExitReason::Killed), [start(key)]);
         for delay in [100, 200, 400] {
-            assert_eq!(run.input(Input::StartFailed { key, error: error.clone() }), []);
+            assert_eq!(
+                run.input(Input::StartFailed { key, error: error.clone(), explanation: None }),
+                []
+            );
             assert_eq!(wait(&mut run, key), delay);
         }
         assert_eq!(run.failed(key), [end(ExitCause::Intensity)]);
@@ -88,14 +91,17 @@ fn each_initial_child_waits_its_start_timeout_for_a_node() {
     assert_eq!(run.input(Input::Init(children.into())), [start(a)]);
     for key in [a, b] {
         for delay in [100, 100, 200, 400, 200] {
-            assert_eq!(run.input(Input::StartFailed { key, error: no_place() }), []);
+            assert_eq!(
+                run.input(Input::StartFailed { key, error: no_place(), explanation: None }),
+                []
+            );
             assert_eq!(wait(&mut run, key), delay);
         }
         if key == a {
             assert_eq!(run.started(a, 1), [start(b)]);
         }
     }
-    run.input(Input::StartFailed { key: b, error: no_place() });
+    run.input(Input::StartFailed { key: b, error: no_place(), explanation: None });
     let outputs = run.exited(1, ExitReason::Killed);
     let [Output::Exit { reason, cause: ExitCause::StartFailed }] = &outputs[..] else {
         panic!("{outputs:?}")

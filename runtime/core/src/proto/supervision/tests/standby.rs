@@ -92,7 +92,11 @@ fn group_of_a_loser_waits_with_it() {
 /// name's owner has exited.
 #[test]
 fn child_that_finds_its_name_taken_starts_at_the_exit_of_the_owner() {
-    let taken = |key| Input::StartFailed { key, error: SpawnError::NameTaken("leader".to_owned()) };
+    let taken = |key| Input::StartFailed {
+        key,
+        error: SpawnError::NameTaken("leader".to_owned()),
+        explanation: None,
+    };
     for strategy in [Strategy::OneForOne, Strategy::RestForOne, Strategy::OneForAll] {
         let mut run = Run::before(strategy, 0);
         let rules =

@@ -92,7 +92,7 @@ impl Run {
     }
 
     pub(super) fn failed(&mut self, key: ChildKey) -> Vec<Output> {
-        self.input(Input::StartFailed { key, error: SpawnError::Timeout })
+        self.input(Input::StartFailed { key, error: SpawnError::Timeout, explanation: None })
     }
 
     pub(super) fn exited(&mut self, serial: u64, reason: ExitReason) -> Vec<Output> {

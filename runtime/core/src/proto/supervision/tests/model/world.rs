@@ -253,17 +253,21 @@ impl<'a> World<'a> {
         self.input(match outcome {
             Outcome::Up => Input::Started { key, pid: self.setup.pid(name, attempt) },
             Outcome::Ignored => Input::Ignored { key },
-            Outcome::Failed => Input::StartFailed { key, error: SpawnError::Timeout },
+            Outcome::Failed => {
+                Input::StartFailed { key, error: SpawnError::Timeout, explanation: None }
+            }
             Outcome::Taken => {
                 let error = SpawnError::NameTaken(String::new());
-                Input::StartFailed { key, error }
+                Input::StartFailed { key, error, explanation: None }
             }
-            Outcome::Lost if super::restarts::is_unsent(attempt) => {
-                Input::StartFailed { key, error: SpawnError::NoPlace { name: String::new() } }
-            }
+            Outcome::Lost if super::restarts::is_unsent(attempt) => Input::StartFailed {
+                key,
+                error: SpawnError::NoPlace { name: String::new() },
+                explanation: None,
+            },
             Outcome::Lost => {
                 let node = self.setup.node(self.setup.place(name, attempt));
-                Input::StartFailed { key, error: SpawnError::NoConnection(node) }
+                Input::StartFailed { key, error: SpawnError::NoConnection(node), explanation: None }
             }
         });
         if let Some(reason) = held {
