@@ -19,24 +19,26 @@ use crate::reason::ExitReason;
 pub struct Returned<'a, T>(pub &'a T);
 
 /// A boxed error. It does not implement `Error` itself, so `From` cannot convert it.
+///
+/// Method resolution ignores lifetimes, so each implementation must accept a box that borrows.
 pub trait BoxedError {
     /// Returns an exit reason with the text of the error and its sources.
     fn to_reason(&self) -> ExitReason;
 }
 
-impl BoxedError for Box<dyn Error + Send + Sync> {
+impl BoxedError for Box<dyn Error + Send + Sync + '_> {
     fn to_reason(&self) -> ExitReason {
         ExitReason::with_sources(self.to_string(), self.source())
     }
 }
 
-impl BoxedError for Box<dyn Error + Send> {
+impl BoxedError for Box<dyn Error + Send + '_> {
     fn to_reason(&self) -> ExitReason {
         ExitReason::with_sources(format!("{self:#}"), self.source())
     }
 }
 
-impl BoxedError for Box<dyn Error> {
+impl BoxedError for Box<dyn Error + '_> {
     fn to_reason(&self) -> ExitReason {
         ExitReason::with_sources(format!("{self:#}"), self.source())
     }
