@@ -20,7 +20,6 @@ pub struct HandlerRuns {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct GuestRuns {
     pub(crate) finished: u64,
-    pub(crate) is_running: bool,
     /// The time since such a handler last began or finished.
     pub(crate) unchanged_for: Option<Duration>,
     /// Whether the host is waiting until the guest has handled its message.
@@ -51,25 +50,22 @@ impl HandlerRuns {
     }
 }
 
-/// Returns how long a host and its guests have gone without progress. `own` is the time that the host has spent in its handler.
+/// Returns how long a host has gone without progress. `own` is the time that it has spent in its handler.
 ///
 /// A guest's progress excuses only a host that waits for that guest, so a guest's timer does not hide a host that hangs.
+/// A guest for which nobody waits is never stuck, because a ractor actor may run its main loop in a handler.
 pub(crate) fn time_without_progress(
     mut own: Option<Duration>,
     guests: &[GuestRuns],
     is_terminating: bool,
 ) -> Option<Duration> {
-    let mut of_guests = None;
     for guest in guests {
         let Some(unchanged_for) = guest.unchanged_for else { continue };
         if guest.is_awaited || is_terminating {
             own = own.map(|own| own.min(unchanged_for));
         }
-        if guest.is_running {
-            of_guests = of_guests.max(Some(unchanged_for));
-        }
     }
-    own.max(of_guests)
+    own
 }
 
 #[cfg(test)]
@@ -86,14 +82,13 @@ mod tests {
     #[test]
     fn a_guest_excuses_only_a_host_that_waits_for_it() {
         let [short, long] = [1, 60].map(|secs| Some(Duration::from_secs(secs)));
-        let ticking =
-            GuestRuns { finished: 9, is_running: false, unchanged_for: short, is_awaited: false };
+        let ticking = GuestRuns { finished: 9, unchanged_for: short, is_awaited: false };
         assert_eq!(time_without_progress(long, &[ticking], false), long);
         assert_eq!(time_without_progress(long, &[ticking], true), short);
 
         let awaited = GuestRuns { is_awaited: true, ..ticking };
-        let hanging = GuestRuns { is_running: true, unchanged_for: long, ..ticking };
+        let looping = GuestRuns { unchanged_for: long, ..ticking };
         assert_eq!(time_without_progress(long, &[awaited], false), short);
-        assert_eq!(time_without_progress(None, &[awaited, hanging], false), long);
+        assert_eq!(time_without_progress(None, &[looping], false), None);
     }
 }

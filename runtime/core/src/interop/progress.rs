@@ -195,10 +195,9 @@ impl<M> Progress<M> {
 
 impl<M> HasGuestRuns for Progress<M> {
     fn runs(&self) -> GuestRuns {
-        let State { given, own, end, .. } = &*self.state.lock();
+        let State { given, own, .. } = &*self.state.lock();
         GuestRuns {
             finished: own.finished,
-            is_running: own.is_running && end.is_none(),
             unchanged_for: own.changed_at.map(|changed_at| changed_at.elapsed()),
             is_awaited: !matches!(given, Given::Handled),
         }

@@ -163,7 +163,7 @@ async fn an_actor_that_hangs_in_the_handler_of_an_event_is_busy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hosted_actor_progresses_and_hangs_in_its_messages_to_itself() {
+async fn a_hosted_actor_progresses_by_itself_and_is_busy_only_while_its_host_waits() {
     for does_host_wait in [false, true] {
         let node = on_one_clock().await;
         let poller = node.spawn::<HostedPoller>(()).await.unwrap();
@@ -174,6 +174,14 @@ async fn a_hosted_actor_progresses_and_hangs_in_its_messages_to_itself() {
 
         assert_progresses(&node, "progress.poller").await;
         sleep(secs(10)).await;
+        if !does_host_wait {
+            // This handler may be the actor's main loop, so it is no alarm until it delays a message.
+            for report in ["actors", "types"] {
+                let row = observe(&node, report, "progress.poller").await;
+                assert_eq!(row["busy"], Cell::Empty, "{row:?}");
+            }
+            poller.ping().unwrap();
+        }
         assert_hangs(&node, "progress.poller").await;
     }
 }
