@@ -16,6 +16,8 @@ pub(crate) mod walk;
 use starlings_replication::{Cell, Holding, Reports, Services};
 use starlings_runtime::{ChildSpec, Node};
 
+pub use actors::is_internal_type;
+
 const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
 
 /// Adds the reports about actors to a node, and returns the child specs of the actors that answer other nodes.

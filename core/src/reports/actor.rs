@@ -30,11 +30,15 @@ const ACTOR: &[&str] = doing::columns_after![
 pub(super) fn add(reports: &Reports) {
     reports.add_blocking("actor", ACTOR, |node, rows| {
         let Some(pid) = take_pid(rows, node.instance()) else { return };
+
+        // One name beyond the limit lets the total show that rows are missing.
+        let names_max =
+            if rows.is_selected_by("cluster_name") { usize::MAX } else { rows.limit() + 1 };
         node.visit_actor(pid.serial(), |seen| {
             let mut doing = vec![seen.time_in_handler().into()];
             doing.extend(doing::cells(&seen));
             if let Some(info) = seen.info() {
-                push(rows, info, doing, ClusterNames::on(node).of(seen.pid()));
+                push(rows, info, doing, ClusterNames::on(node).of(seen.pid(), names_max));
             }
         });
     });

@@ -14,7 +14,7 @@ use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{HandlerRuns, Seen};
 use tokio::time::Instant;
 
-use super::cluster_names::ClusterNames;
+use super::cluster_names::{ActorRows, ClusterNames};
 use super::doing;
 
 /// Shortest interval over which a rate is measured. A report that comes sooner repeats the previous rate.
@@ -106,27 +106,30 @@ pub(super) fn add(reports: &Reports) {
     let sampler = Arc::new(Sampler::default());
     let of_types = Arc::clone(&sampler);
     let of_keys = Arc::clone(&sampler);
-    reports.add_blocking("keys", ACTORS, move |node, rows| {
-        let names = ClusterNames::on(node);
-        of_keys.sample(node, |seen, activity| {
-            if seen.key().is_some()
-                && let Some(row) = actor_row(seen, activity, &names, rows.filter())
-            {
-                rows.push(row);
-            }
-        });
-    });
+    reports.add_blocking("keys", ACTORS, move |node, rows| keys(&of_keys, node, rows));
     reports.add_blocking("actors", ACTORS, move |node, rows| actors(&sampler, node, rows));
     reports.add_blocking("types", TYPES, move |node, rows| types(&of_types, node, rows));
 }
 
+fn keys(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
+    let mut rows = ActorRows::new(node, rows);
+    sampler.sample(node, |seen, activity| {
+        if seen.key().is_some()
+            && let Some(row) = actor_row(seen, activity)
+        {
+            rows.push(row);
+        }
+    });
+    rows.finish();
+}
+
 /// Pushes the program's actors before the library's, so that a limit keeps the program's among rows that sort equally.
 fn actors(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
-    let names = ClusterNames::on(node);
+    let mut rows = ActorRows::new(node, rows);
     let mut held_back = Vec::new();
     sampler.sample(node, |seen, activity| {
-        let Some(row) = actor_row(seen, activity, &names, rows.filter()) else { return };
-        if is_internal(seen.type_name) && held_back.len() < HELD_BACK_MAX {
+        let Some(row) = actor_row(seen, activity) else { return };
+        if is_internal_type(seen.type_name) && held_back.len() < HELD_BACK_MAX {
             held_back.push(row);
         } else {
             rows.push(row);
@@ -136,19 +139,17 @@ fn actors(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
     for row in held_back {
         rows.push(row);
     }
+    rows.finish();
 }
 
 /// Whether an actor type belongs to the library, by its declared name or the path of its Rust type.
-fn is_internal(type_name: &str) -> bool {
+#[must_use]
+pub fn is_internal_type(type_name: &str) -> bool {
     type_name.strip_prefix("starlings").is_some_and(|rest| rest.starts_with(['.', '_', ':']))
 }
 
-fn actor_row(
-    seen: &Seen<'_>,
-    activity: Activity,
-    cluster_names: &ClusterNames,
-    filter: Option<&str>,
-) -> Option<Vec<Cell>> {
+/// Returns a row whose cell `cluster_names` is still empty.
+fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
     let actor = seen.info()?;
     let names = (!actor.names.is_empty()).then(|| actor.names.join(" "));
     let mut row = vec![
@@ -166,7 +167,7 @@ fn actor_row(
         seen.bytes.into(),
     ];
     row.extend(doing::cells(seen));
-    row.push(cluster_names.cell(seen.pid(), filter));
+    row.push(Cell::Empty);
     Some(row)
 }
 
@@ -204,7 +205,7 @@ fn type_row(node: &Node, name: &str, sums: &Sums) -> Vec<Cell> {
     ];
     let describe = |seen: Seen<'_>| {
         let local_name = seen.info().and_then(|info| info.names.into_iter().next());
-        let name = local_name.or_else(|| ClusterNames::on(node).of(seen.pid()).into_iter().next());
+        let name = local_name.or_else(|| ClusterNames::on(node).of(seen.pid(), 1).pop());
         [seen.pid().clone().into(), seen.key().into(), name.into(), seen.method().into()]
     };
     let slowest = sums.slowest.and_then(|(_, serial)| node.visit_actor(serial, describe));

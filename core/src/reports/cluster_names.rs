@@ -1,6 +1,6 @@
 //! The cluster names of local actors, for the reports about actors: those of the registry in every scope, and strong names.
 
-use starlings_replication::Cell;
+use starlings_replication::{Cell, Rows};
 use starlings_runtime::{AnyPid, Node};
 
 /// Most names in one cell. An actor may have thousands, and the report `actor` lists them all.
@@ -14,6 +14,37 @@ pub(super) struct ClusterNames {
     strong: Option<std::sync::Arc<starlings_tables::HeldStrongNames>>,
 }
 
+/// Rows that begin with a pid and end with the column `cluster_names`, which this fills in.
+///
+/// A lookup takes a lock in each scope, so it is made only for the returned rows, unless the names decide which those are.
+pub(super) struct ActorRows<'a> {
+    rows: &'a mut Rows,
+    names: ClusterNames,
+    is_selected_by_names: bool,
+}
+
+impl<'a> ActorRows<'a> {
+    pub(super) fn new(node: &Node, rows: &'a mut Rows) -> Self {
+        let is_selected_by_names = rows.is_selected_by("cluster_names");
+        Self { rows, names: ClusterNames::on(node), is_selected_by_names }
+    }
+
+    pub(super) fn push(&mut self, mut row: Vec<Cell>) {
+        if self.is_selected_by_names {
+            self.names.fill_in(&mut row, self.rows.filter());
+        }
+        self.rows.push(row);
+    }
+
+    pub(super) fn finish(self) {
+        if !self.is_selected_by_names {
+            for row in self.rows.selected_mut() {
+                self.names.fill_in(row, None);
+            }
+        }
+    }
+}
+
 impl ClusterNames {
     pub(super) fn on(node: &Node) -> Self {
         let _ = node;
@@ -25,24 +56,31 @@ impl ClusterNames {
         }
     }
 
-    /// Returns the names of an actor in alphabetical order.
-    pub(super) fn of(&self, pid: &AnyPid) -> Vec<String> {
+    /// Returns the first `len_max` names of an actor in alphabetical order.
+    pub(super) fn of(&self, pid: &AnyPid, len_max: usize) -> Vec<String> {
         let _ = (self, pid);
         let mut names = Vec::new();
         #[cfg(feature = "registry")]
-        names.extend(self.registered.of(pid));
+        names.extend(self.registered.of(pid, len_max));
         #[cfg(feature = "tables")]
         names.extend(self.strong.iter().flat_map(|strong| strong.of(pid)));
 
         // A child with `strong_name` has its name in the registry too.
         names.sort();
         names.dedup();
+        names.truncate(len_max);
         names
     }
 
+    fn fill_in(&self, row: &mut [Cell], filter: Option<&str>) {
+        if let [Cell::Pid(pid), .., names] = row {
+            *names = self.cell(pid, filter);
+        }
+    }
+
     /// Returns the names of an actor, separated by spaces. If there are too many, those that match `filter` come first.
-    pub(super) fn cell(&self, pid: &AnyPid, filter: Option<&str>) -> Cell {
-        let mut names = self.of(pid);
+    fn cell(&self, pid: &AnyPid, filter: Option<&str>) -> Cell {
+        let mut names = self.of(pid, usize::MAX);
         if names.len() > NAMES_IN_CELL_MAX {
             if let Some(filter) = filter {
                 names.sort_by_key(|name| !name.contains(filter));

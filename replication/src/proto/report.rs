@@ -235,6 +235,21 @@ impl Rows {
         self.filter.as_deref()
     }
 
+    /// Whether the cells of a column can affect which rows the query selects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_selected_by(&self, column: &str) -> bool {
+        let sorted_by = self.sort_by.and_then(|at| self.report.columns.get(at));
+        self.filter.is_some() || sorted_by.is_some_and(|name| name == column)
+    }
+
+    /// Returns the rows that the query selects so far. It is for a report that fills in a costly cell last.
+    #[doc(hidden)]
+    pub fn selected_mut(&mut self) -> &mut [Vec<Cell>] {
+        self.cut();
+        &mut self.report.rows
+    }
+
     /// Returns the filter of the query, and stops applying it to rows. It is for a report that looks its subject up.
     #[doc(hidden)]
     pub const fn take_filter(&mut self) -> Option<String> {

@@ -70,3 +70,26 @@ async fn the_slowest_actor_of_a_type_is_named_by_its_cluster_name() {
     let types = rows(&node, Query::new("types").filter("it.stuck")).await;
     assert_eq!(text(&types[0], "slowest_name"), "charger/c7");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_bounds_the_names_that_are_looked_up_but_not_those_that_are_sorted() {
+    let node = on_one_clock().await;
+    supervise(&node, Names::child("unused")).await;
+    let first = node.spawn::<Stuck>(()).await.unwrap();
+    for number in 100..200 {
+        node.names().register(&format!("plug-{number}"), &first).unwrap();
+    }
+    let last = node.spawn::<Stuck>(()).await.unwrap();
+    node.names().register("socket", &last).unwrap();
+
+    let actor = Query::new("actor").filter(format!("{:?}", first.any())).limit(1);
+    let report = node.report(node.name(), actor.clone()).await.unwrap();
+    assert_eq!((report.cell(0, "cluster_name"), report.total), (Some(&"plug-100".into()), 2));
+    let sorted = rows(&node, actor.sort_by("cluster_name")).await;
+    assert_eq!(text(&sorted[0], "cluster_name"), "plug-199");
+
+    for column in ["pid", "cluster_names"] {
+        let actors = rows(&node, Query::new("actors").sort_by(column).limit(1)).await;
+        assert_eq!(text(&actors[0], "cluster_names"), "socket", "sorted by {column}");
+    }
+}
