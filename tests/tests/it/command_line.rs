@@ -8,7 +8,7 @@ use std::process::Stdio;
 use serde_json::json;
 use starlings::commands::Commands;
 use starlings::prelude::*;
-use starlings_fixtures::{DEADLINE, Idle, free_address};
+use starlings_fixtures::{DEADLINE, Idle, free_address, supervise};
 
 use program::{COOKIE, Home, Log, Running, json_of, run};
 
@@ -255,4 +255,11 @@ async fn the_node_logs_kill_and_exit_with_the_name_of_the_shell() {
         let waited = starlings::until(DEADLINE, is_logged).await;
         assert!(waited.is_ok(), "{}", log.text());
     }
+
+    supervise(&shop, spec::<Idle>(()).cluster_name("till")).await;
+    shop.names().get::<Idle>("till").pid().await.unwrap();
+    attach(&shop, "kill till").await;
+    let has_key = |line: &str| line.contains("signal=kill") && line.contains(r#"key="till""#);
+    let waited = starlings::until(DEADLINE, async || log.text().lines().any(has_key)).await;
+    assert!(waited.is_ok(), "{}", log.text());
 }

@@ -115,8 +115,7 @@ impl Host {
     pub(super) fn drop_values(&self, key: &str, values: &[Encoded]) {
         for chunk in values.iter().filter(|value| value.is_backlog()) {
             let to = Recipient { kind: Some(&self.rules.kind), name: key };
-            let why = "the resident has finished, or was stopped".to_owned();
-            self.service.node().drop_backlog(to, chunk, &DeadLetterReason::CannotStart(why));
+            self.service.node().drop_backlog(to, chunk, &DeadLetterReason::no_resident());
         }
     }
 }

@@ -66,7 +66,7 @@ async fn editor_on_first_host(world: &World) -> Fallible<(String, [Node; 2])> {
 fn a_refused_checkpoint_names_its_cause_and_the_previous_one_stays() {
     seeds(1).run(async |world| {
         let (id, [a, b]) = editor_on_first_host(&world).await?;
-        let editor = b.keyed::<Editor>("scores").get(id);
+        let editor = b.keyed::<Editor>("scores").get(&id);
         editor.record(Attempt::Text(2)).await??;
 
         for (attempt, text) in [
@@ -78,7 +78,7 @@ fn a_refused_checkpoint_names_its_cause_and_the_previous_one_stays() {
             let error = editor.record(attempt).await?.unwrap_err().to_string();
             assert!(error.contains(text), "{error}");
             let problem = problem(&a, "CheckpointFailed").unwrap();
-            assert!(problem.contains(text), "{problem}");
+            assert!(problem.contains(text) && problem.contains(&id), "{problem}");
         }
 
         a.kill(&editor.pid().await?);

@@ -1,5 +1,7 @@
 //! The normal end of a resident is no fault, unless it leaves a cast that was addressed to it.
 
+use starlings::actors::DeadLetterReason;
+
 use super::*;
 
 struct Member;
@@ -81,6 +83,21 @@ fn a_call_to_an_unknown_id_is_no_problem() {
             assert!(scores.via(&id).call(|score| score.read()).await.unwrap_err().is_no_resident());
         }
         assert_eq!(problems(&hosts), [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn the_dead_letter_of_a_cast_to_an_unknown_id_blames_no_start() {
+    seeds(1).run(async |world| {
+        let hosts = alone_in_groups(&world).await?;
+        let mut dead_letters = hosts[0].dead_letters();
+        members(&hosts[0]).get("unknown").hear()?;
+
+        let reason = dead_letters.recv().await?.reason;
+        let text = "no resident has this id: it was never started, has finished, or was stopped";
+        assert_eq!(reason, DeadLetterReason::CannotStart(text.to_owned()));
+        assert_eq!(reason.to_string(), text);
         Ok(())
     });
 }
