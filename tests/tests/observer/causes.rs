@@ -79,7 +79,9 @@ fn a_flooding_client_is_found_by_its_name_and_is_not_called_stuck() {
     let findings = page.shows("#findings", &["shop.prices on shop@a has been stuck"]);
     assert!(!findings.contains("shop.connection"), "{findings}");
 
+    page.shows("#nodes", &["Handlers/s"]);
     page.click("Actors");
+    page.shows("#actors", &["shop.connection"]);
     page.click("Handlers/s");
     page.shows("#actors tbody tr:first-child", &["shop.connection", name]);
     page.search("charger/");

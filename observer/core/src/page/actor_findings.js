@@ -72,11 +72,11 @@ function cycles({ waits }) {
   }));
 }
 
-/** A key is hot if it gets most of the messages of a type that has other keys too. */
+/** A key is hot if it runs most of the handlers of a type that has other keys too. */
 const hotKeys = ({ types }) => [...groupBy(types, row => row.type).values()].flatMap(all => {
   const [{ from, type, busiest_key, busiest_rate }] = [...all].sort(descending('busiest_rate')), share = busiest_rate / sum(all, 'rate');
   return busiest_rate >= LIMITS.hotRate && share > 0.5 && sum(all, 'actors') >= 5 ? [{
-    level: 'soft', title: `The key ${busiest_key} on ${from} is hot: it gets ${FORMATS.percent(Math.min(1, share))} of the messages of ${type}`, place: { view: 'keyed' },
+    level: 'soft', title: `The key ${busiest_key} on ${from} is hot: it runs ${FORMATS.percent(Math.min(1, share))} of the handlers of ${type}`, place: { view: 'keyed' },
     detail: `It runs ${counted(busiest_rate, 'handler')} per second. One actor handles one message at a time, so more nodes do not make it faster.`,
   }] : [];
 });

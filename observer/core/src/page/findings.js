@@ -25,13 +25,13 @@ function withFlow(session) {
 /** A node that the observer is connected with. `problems` is undefined if the node lacks that report. */
 function member(head, row = {}, types = [], problems) {
   const name = head.node, isSilent = head.late != null || !head.isKnown;
-  const messages = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
+  const handlers = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
   const lost = problems ? sum(problems.filter(row => row.topic === 'losses'), 'count') : Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
   const load = rate(`cpu ${name}`, row.cpu, row.at);
   return {
-    ...row, name, isSilent, lost, error: head.error, took: head.took, messages,
+    ...row, name, isSilent, lost, error: head.error, took: head.took, handlers,
     oldest: most(types, 'oldest') || null, load: load == null ? null : load / 1e3,
-    hasProblems: !!problems, memoryTrend: trend(`memory ${name}`, row.resident, row.at), trend: trend(name, messages, types[0]?.at),
+    hasProblems: !!problems, memoryTrend: trend(`memory ${name}`, row.resident, row.at), trend: trend(name, handlers, types[0]?.at),
   };
 }
 

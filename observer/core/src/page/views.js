@@ -57,7 +57,7 @@ function listing(columns, report, rows = report.rows, empty) {
 
 function summary(cluster) {
   const [level, sentence] = verdict(cluster), all = [...cluster.nodes.values()].filter(node => !node.isGone);
-  const figures = [[count(all.length + cluster.unasked), 'nodes'], [count(sum(all, 'actors')), 'actors'], [count(sum(all, 'messages')), 'messages/s'],
+  const figures = [[count(all.length + cluster.unasked), 'nodes'], [count(sum(all, 'actors')), 'actors'], [count(sum(all, 'handlers')), 'handlers/s'],
     [FORMATS.flow(sum([...cluster.links.values()], 'out')), 'between nodes'], [bytes(sum(all, 'resident')), 'memory']];
   return el('div', { id: 'summary' }, el('h1', null, mark(level), sentence), figures.map(([value, what]) => el('div', null, el('b', null, value), el('span', null, what))));
 }
@@ -82,7 +82,7 @@ function nodeTable({ nodes, unasked }) {
   return [table([
     { key: 'name', title: 'Node', show: node => [mark(node.level), node.isGone || node.isFar ? node.name : link({ view: 'actors', node: node.name }, node.name)] },
     ...labels, { key: 'state', title: 'State' }, { key: 'peers', title: 'Peers', as: 'count' }, { key: 'actors', title: 'Actors', as: 'count' },
-    { key: 'messages', title: 'Messages/s', as: 'count' }, { key: 'trend', title: '', show: node => sparkline(node.trend) },
+    { key: 'handlers', title: 'Handlers/s', as: 'count' }, { key: 'trend', title: '', show: node => sparkline(node.trend) },
     MAILBOX[1], { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.lag, hint: 'How long a new task waits for a thread of the program' },
     { key: 'took', title: 'Round trip', as: 'span' }, { key: 'load', title: 'CPU', as: 'percent', hint: 'As a share of one core' },
     { key: 'resident', title: 'Memory', as: 'bytes' }, { key: 'lost', title: 'Lost messages', as: 'count', warn: 1 }, { key: 'uptime', title: 'Uptime', as: 'span' },
