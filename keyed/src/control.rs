@@ -20,6 +20,9 @@ pub(crate) use serving::on_question;
 pub(crate) use wire::LastCheckpoint;
 pub use wire::{Declined, KeyAddress};
 
+/// The report that finds the instances of a key. Its prefix keeps it from displacing a program's own report.
+pub const KEY_REPORT: &str = "starlings.key";
+
 /// How long a request about one key may take. It is the time for which any message waits while its key moves.
 const KEY_WAIT_MAX: Duration = CAST_WAIT_MAX;
 

@@ -1,4 +1,4 @@
-//! The report `key`, which finds this node's instances of the one keyed actor whose `KIND/ID` is the filter of the query.
+//! The report `starlings.key`, which finds this node's instances of the one keyed actor whose `KIND/ID` is the filter of the query.
 //!
 //! It looks at the node's actors instead of asking the host. So it never starts an actor, finds an instance that is slow
 //! to exit after its shard has left, and works while the program blocks its threads.
@@ -6,13 +6,13 @@
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{AnyPid, Node};
 
-use crate::control::KeyAddress;
+use crate::control::{KEY_REPORT, KeyAddress};
 use crate::service;
 
 const KEY: &[&str] = &["type", "host", "pid"];
 
 pub(crate) fn add(node: &Node) {
-    Reports::of(node).add_blocking("key", KEY, fill);
+    Reports::of(node).add_blocking(KEY_REPORT, KEY, fill);
 }
 
 /// Pushes no row if the kind is unknown, and one without a pid if this node has no instance.

@@ -30,6 +30,7 @@ const KEYED: &[&str] = &[
     "values",
     "value_bytes",
     "dropped_values",
+    "is_evacuated",
 ];
 
 const RESIDENTS: &[&str] =
@@ -57,6 +58,9 @@ async fn fill(node: Node, mut rows: Rows) -> Rows {
         if let Ok(Ok(counts)) = timeout_at(deadline, counts).await {
             row.extend(stats_cells(&Stats::decode(&counts)));
         }
+
+        row.resize(KEYED.len() - 1, Cell::Empty);
+        row.push(service::of(&node).read(|state| state.is_evacuated(&kind)).into());
         rows.push(row);
     }
     rows

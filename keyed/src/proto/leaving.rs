@@ -61,6 +61,12 @@ impl State {
         self.with_shards(now, kind, outbox, |shards, _| shards.note_evacuated());
     }
 
+    /// Whether this node takes no shards of a kind because of an evacuation.
+    #[must_use]
+    pub fn is_evacuated(&self, kind: &Key) -> bool {
+        self.own_shards(kind).is_some_and(Shards::is_evacuated)
+    }
+
     /// Takes shards of a kind again after [`State::retire`].
     pub fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::rejoin);

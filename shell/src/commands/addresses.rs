@@ -5,7 +5,7 @@
 use starlings::by_hand::Origin;
 use starlings::commands::CommandServerMethods as _;
 use starlings::inspection::{Cell, Query, Report};
-use starlings::keyed::control::{self, KeyAddress};
+use starlings::keyed::control::{self, KEY_REPORT, KeyAddress};
 use starlings::{AnyPid, CallError, NodeExt as _, NodeId};
 
 use super::attached::{self, holder};
@@ -14,7 +14,7 @@ use super::{methods, residents};
 use crate::failure::Failure;
 use crate::session::Session;
 
-/// Most rows that are searched for a key on a node that lacks the report `key`.
+/// Most rows that are searched for a key on a node that lacks the report `starlings.key`.
 const KEYS_MAX: usize = 100_000;
 
 /// What the nodes know about a name or a key.
@@ -82,7 +82,7 @@ impl Lookup {
 
     async fn find_instances(&mut self, session: &Session, there: &NodeId) {
         // Most words with a slash are names, and a missing name must not wait for every node.
-        let query = Query::new("key").filter(&self.word);
+        let query = Query::new(KEY_REPORT).filter(&self.word);
         if session.node.report(there, query.clone()).await.is_ok_and(|key| key.rows.is_empty()) {
             return;
         }

@@ -205,7 +205,16 @@ pub(super) fn stored_to_json(bytes: &[u8], form: Form) -> Value {
         .or_else(|_| decode_kept::<i64>(bytes, form).map(Value::from))
         .or_else(|_| decode_kept::<u64>(bytes, form).map(Value::from))
         .or_else(|_| decode_kept(bytes, form).map(Value::String))
-        .unwrap_or_else(|_| in_hex(bytes))
+        .unwrap_or_else(|_| positional_to_json(bytes))
+}
+
+/// Shows the JSON text in a value that consists of bytes, and any other value in hex.
+fn positional_to_json(bytes: &[u8]) -> Value {
+    let value = to_json(bytes);
+    let has_length_prefix = bytes.first().is_some_and(|len| usize::from(*len) + 1 == bytes.len());
+
+    // The small fields of a struct are often ASCII digits by chance.
+    if value.is_number() && !has_length_prefix { in_hex(bytes) } else { value }
 }
 
 pub(super) fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use starlings::inspection::{Cell, Query, Report};
+use starlings::inspection::{Cell, Query, Report, is_internal_type};
 use starlings::runtime::ordered::{OrdMap, OrdSet};
 use starlings::{Node, NodeExt as _, NodeId};
 use tokio::task::JoinSet;
@@ -16,8 +16,12 @@ use crate::words::Words;
 /// The interval between the two samples from which `top` computes rates.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most actors that `top` shows.
+/// How many actors `top` shows by rank.
 const TOP_LEN: usize = 15;
+
+/// How many of the program's actors with the highest rates `top` shows in any case, in further rows if necessary. A flood
+/// delays many actors, which would otherwise hide its source.
+const BUSIEST_LEN: usize = 5;
 
 /// How long `why` waits for each node. The limit is short because the node in question may be gone.
 const WHY_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -28,10 +32,8 @@ const WHY_LEN: usize = 3;
 /// Most rows that `why` reads from each report.
 const WHY_ROWS_MAX: usize = 1000;
 
-/// The columns by which `top` ranks actors, most serious first, each with the length up to which it may fill the list. The last
-/// five rows are kept for the highest rates, because a flood delays many actors, which would otherwise hide its source.
-const RANKINGS: [(&str, usize); 3] =
-    [("busy", TOP_LEN - 5), ("oldest", TOP_LEN - 5), ("rate", TOP_LEN)];
+/// The columns by which `top` ranks actors, most serious first.
+const RANK_COLUMNS: [&str; 3] = ["busy", "oldest", "rate"];
 
 pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
@@ -44,7 +46,6 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
         "pid",
         "type",
         "names",
-        "cluster_names",
         "mailbox",
         "oldest",
         "busy",
@@ -53,19 +54,33 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
         "key",
         "method",
         "waits_for",
+        "cluster_names",
     ];
     let mut top = with_columns(&columns);
     let mut pids = OrdSet::new();
-    for (rank_column, len_max) in RANKINGS {
+    for rank_column in RANK_COLUMNS {
         let actors = sample(rank_column).await?;
         let cell = |row, column| cell(&actors, row, column);
-        let rows = (0..actors.rows.len()).filter(|row| cell(*row, rank_column) != Cell::Empty);
-        let room = len_max.saturating_sub(top.rows.len());
-        let rows = rows.filter(|row| pids.insert(cell(*row, "pid"))).take(room);
-        top.rows.extend(rows.map(|row| columns.map(|column| cell(row, column)).into()));
+        let busiest = if rank_column == "rate" { busiest_of_program(&actors) } else { Vec::new() };
+
+        for row in (0..actors.rows.len()).filter(|row| cell(*row, rank_column) != Cell::Empty) {
+            let has_place = top.rows.len() < TOP_LEN || busiest.contains(&row);
+            if has_place && pids.insert(cell(row, "pid")) {
+                top.rows.push(columns.map(|column| cell(row, column)).into());
+            }
+        }
         top.total = actors.total;
     }
     Ok(answer(&top, &mut session.pids))
+}
+
+/// Returns the first rows of the program's own working actors, in a report that is sorted by rate.
+fn busiest_of_program(actors: &Report) -> Vec<usize> {
+    let is_wanted = |row: &usize| {
+        let Cell::Text(type_name) = cell(actors, *row, "type") else { return false };
+        !is_internal_type(&type_name) && cell(actors, *row, "rate") > Cell::Count(0)
+    };
+    (0..actors.rows.len()).filter(is_wanted).take(BUSIEST_LEN).collect()
 }
 
 pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome {

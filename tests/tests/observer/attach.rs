@@ -98,7 +98,9 @@ fn top_names_a_flooding_client_even_among_many_stuck_actors() {
     let rows = top["rows"].as_array().unwrap();
     let client = rows.iter().find(|row| row["cluster_names"] == name).unwrap();
     assert!(client["rate"].as_u64() > Some(0) && client["handled"] == 0, "{top}");
-    assert!(client["names"].is_null() && rows.len() == 15, "{top}");
+    assert!(client["names"].is_null(), "{top}");
+    assert!(rows[..15].iter().all(|row| !row["busy"].is_null()), "{top}");
+    assert!(rows[15..].iter().all(|row| row["type"] == "shop.connection"), "{top}");
 
     let info = shop.ok(&format!("info {}", client["pid"].as_str().unwrap()));
     assert_eq!((&info["cluster_names"], &info["names"]), (&json!([name]), &json!([])));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use starlings::commands::Commands;
-use starlings::inspection::{Query, ReportError};
+use starlings::inspection::{Query, ReportError, Reports};
 use starlings::keyed::CheckpointError;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
@@ -263,7 +263,10 @@ async fn a_bad_address_is_refused_with_its_cause() {
             assert!(refusal.starts_with(start), "{command} {address}: {refusal}");
         }
     }
-    assert!(cluster.refusal("evacuate a").await.starts_with("BadCommand"));
+    let explanation = cluster.refusal("top a").await;
+    for line in ["evacuate a", "resume a"] {
+        assert_eq!(cluster.refusal(line).await, explanation);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -314,13 +317,30 @@ async fn a_node_is_emptied_and_takes_its_share_again() {
     assert!(refusal.starts_with("Unavailable: b@h keeps hosting"), "{refusal}");
     cluster.value("sleep 120000").await;
     cluster.await_shards([0, 8]).await;
+    let marks = |placed: Value| {
+        ["a@h", "b@h"].map(|node| placed["kinds"]["matches"]["nodes"][node]["is_evacuated"].clone())
+    };
+    assert_eq!(marks(cluster.value("placed").await), [true, false]);
 
     assert_eq!(cluster.value("resume a@h").await, true);
     assert_eq!(cluster.shell.remark, None);
     cluster.await_shards([4, 4]).await;
+    assert_eq!(marks(cluster.value("placed").await), [false, false]);
 
     assert_eq!(cluster.value("evacuate").await, true);
     assert!(cluster.shell.remark.take().unwrap().ends_with("front@h hosts no keyed actors"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_program_can_have_its_own_report_named_key() {
+    let mut cluster = Cluster::start().await;
+    for host in &cluster.hosts {
+        assert!(Reports::of(host).add_blocking("key", &["id"], |_, rows| rows.push(["k7".into()])));
+    }
+    cluster.start_match("m1").await;
+
+    assert_eq!(cluster.value("report key a@h").await["rows"], json!([{"id": "k7"}]));
+    assert_eq!(cluster.value("call matches/m1 add 1").await, json!({"Ok": 1}));
 }
 
 /// Goal: the observer, which serves every report, serves no checkpoint.
@@ -335,7 +355,7 @@ async fn no_report_has_a_checkpoint() {
         let Err(ReportError::NoReport { known }) = host.report(host.name(), "").await else {
             panic!("a report has no name");
         };
-        assert!(known.contains(&"key".to_owned()));
+        assert!(known.contains(&"starlings.key".to_owned()));
         for name in known {
             for query in [Query::new(&name), Query::new(&name).filter("matches/m1")] {
                 let report = host.report(host.name(), query).await.unwrap();
@@ -425,4 +445,24 @@ async fn a_positional_value_is_not_mistaken_for_json() {
     node.open_cache("scores").await.unwrap().put("ann", &Points { home: 49, away: 50 }).unwrap();
     let mut shell = Session::start(node, false).await.unwrap();
     assert_eq!(shell.run("cache get scores ann").await.unwrap().value, json!({"bytes": "3132"}));
+}
+
+/// The length of each vector is a byte that JSON takes for white space.
+#[tokio::test(start_paused = true)]
+async fn json_text_in_a_vector_or_an_array_of_bytes_is_shown_as_json() {
+    let node = Node::builder("a@h").without_own_threads().start().await.unwrap();
+    let cache = node.open_cache("texts").await.unwrap();
+    cache.put("object", &br#"{"ann":12}"#.to_vec()).unwrap();
+    cache.put("number", &b"1700000000".to_vec()).unwrap();
+    cache.put("array", b"[1,2]").unwrap();
+
+    let mut shell = Session::start(node, false).await.unwrap();
+    let values = [
+        ("object", json!({"ann": 12})),
+        ("number", json!(1_700_000_000)),
+        ("array", json!([1, 2])),
+    ];
+    for (key, value) in values {
+        assert_eq!(shell.run(&format!("cache get texts {key}")).await.unwrap().value, value);
+    }
 }
