@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings::{actors::HandedOn, caches::Confirm, prelude::*};
+use starlings::{actors::HandedOn, caches::Confirm, keyed::ResidentFate, prelude::*};
 
 use crate::connection::connection_of;
 use crate::protocol::{Event, Scores};
@@ -14,6 +14,8 @@ pub const RESULTS: &str = "results";
 
 const SECOND: Duration = Duration::from_secs(1);
 const MATCH_SECONDS: u32 = 10;
+/// A match outlives its last second, so that taps which are still on their way do not become dead letters.
+const LIFE_SECONDS: u32 = MATCH_SECONDS + 2;
 const RESULT_TTL: Duration = Duration::from_secs(3600);
 
 /// The arguments of a match.
@@ -52,6 +54,9 @@ impl Match {
 
     #[cast]
     async fn tap(&mut self, player: String, cx: &mut Cx<Self>) -> Result<()> {
+        if self.progress.seconds >= MATCH_SECONDS {
+            return Ok(());
+        }
         let Some(score) = self.progress.scores.get_mut(&player) else { return Ok(()) };
         *score += 1;
 
@@ -66,20 +71,14 @@ impl Match {
     #[info]
     async fn tick(&mut self, _: Tick, cx: &mut Cx<Self>) -> Result<()> {
         self.progress.seconds += 1;
-        cx.checkpoint(&self.progress)?;
-        if self.progress.seconds < MATCH_SECONDS {
-            return Ok(());
+        if self.progress.seconds == MATCH_SECONDS {
+            self.finish(cx).await?;
         }
 
-        // The cluster forgets the match when it stops, so other nodes should have its result before then.
-        let (id, scores) = (self.id.clone(), self.progress.scores.clone());
-        let results = cx.node().cache(RESULTS)?;
-        let taps: u32 = scores.values().sum();
-        results.put_versioned_with_ttl(&id, taps.into(), &scores, RESULT_TTL)?;
-        let _ = results.confirm(Confirm::Connected, SECOND).await;
-
-        self.tell_players(&Event::Finished { id, scores }, cx);
-        cx.stop(ExitReason::Normal);
+        cx.checkpoint(&self.progress)?;
+        if self.progress.seconds >= LIFE_SECONDS {
+            cx.stop(ExitReason::Normal);
+        }
         Ok(())
     }
 
@@ -89,6 +88,25 @@ impl Match {
         for (player, score) in other.read::<Progress>()?.scores {
             self.progress.scores.entry(player).and_modify(|own| *own = score.max(*own));
         }
+        Ok(())
+    }
+
+    async fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
+        let is_running = self.progress.seconds < MATCH_SECONDS;
+        if is_running && cx.resident_fate(reason).await == ResidentFate::Ends {
+            let _ = self.finish(cx).await;
+        }
+    }
+
+    async fn finish(&mut self, cx: &mut Cx<Self>) -> Result<()> {
+        // The cluster forgets the match when it stops, so other nodes should have its result before then.
+        let (id, scores) = (self.id.clone(), self.progress.scores.clone());
+        let results = cx.node().cache(RESULTS)?;
+        let taps: u32 = scores.values().sum();
+        results.put_versioned_with_ttl(&id, taps.into(), &scores, RESULT_TTL)?;
+        let _ = results.confirm(Confirm::Connected, SECOND).await;
+
+        self.tell_players(&Event::Finished { id, scores }, cx);
         Ok(())
     }
 

@@ -14,8 +14,6 @@ use tungstenite::Message;
 use crate::balancer::Balancer;
 use crate::protocol::Event;
 
-/// A match lasts for 10 s, and a later tap would be a dead letter.
-const TAPPING_TIME: Duration = Duration::from_secs(7);
 const MATCH_PERIOD: Duration = Duration::from_secs(15);
 
 async fn log_in(world: &World, balancer: &Balancer, name: &str) -> String {
@@ -45,11 +43,18 @@ pub async fn play(world: World, balancer: Balancer, number: u32, finished: Rc<Ce
             }
             match timeout_at(next_move, socket.next()).await {
                 Ok(Some(Ok(Message::Text(text)))) => match serde_json::from_str(&text).unwrap() {
-                    Event::Started { id, .. } => {
-                        tapping = Some((id, Instant::now() + TAPPING_TIME))
+                    Event::Started { id, .. } => tapping = Some(id),
+                    Event::Finished { id, .. } => {
+                        // This tap stands for one that crosses the event.
+                        let tap = json!({"tap": {"id": id}});
+                        let _ = socket.send(Message::text(tap.to_string())).await;
+                        tapping = None;
+                        if is_challenger {
+                            finished.set(finished.get() + 1);
+                        } else {
+                            request = Some(json!({"say": {"text": "good game"}}));
+                        }
                     }
-                    Event::Finished { .. } if is_challenger => finished.set(finished.get() + 1),
-                    Event::Finished { .. } => request = Some(json!({"say": {"text": "good game"}})),
                     Event::Refused { why } => panic!("{why}"),
                     _ => {}
                 },
@@ -60,14 +65,14 @@ pub async fn play(world: World, balancer: Balancer, number: u32, finished: Rc<Ce
                     if is_challenger && next_match <= Instant::now() {
                         next_match += MATCH_PERIOD;
                         request = Some(json!({"play": {"against": format!("p{}", number + 1)}}));
-                    } else if let Some((id, until)) = &tapping
-                        && Instant::now() < *until
-                    {
+                    } else if let Some(id) = &tapping {
                         request = Some(json!({"tap": {"id": id}}));
                     }
                 }
             }
         }
+        // The end of the match may be missed meanwhile.
+        tapping = None;
         sleep(Duration::from_millis(300)).await;
     }
 }
