@@ -208,20 +208,23 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             node.queue("mail").add(mail, (*error).to_owned()).max_failures(1).await?;
             node.queue("mail").add(mail, String::new()).after(Duration::from_secs(3600)).await?;
         }
-        ["poison", error] => {
-            let tills = Keyed::<Till>::default().into_child("tills");
-            Supervisor::one_for_one().child(tills).start(&node).await?;
-            let sender = node.keyed::<Till>("tills").get("ann");
-            for kind in ["tills", "absent"] {
-                let call = sender.pay(node.keyed(kind).get("bob"), (*error).to_owned());
-                call.idempotency_key(kind).await?;
-            }
-        }
+        ["poison", error] => poison(&node, error).await?,
         ["cut", peer] => return Ok(node.disconnect(&peer.parse()?)),
         ["panic"] => panic!("a panic requested by the test"),
         _ => return Err("no such fault".into()),
     }
     Ok(true)
+}
+
+async fn poison(node: &Node, error: &str) -> Result<(), Failure> {
+    let tills = Keyed::<Till>::default().into_child("tills");
+    Supervisor::one_for_one().child(tills).start(node).await?;
+    let sender = node.keyed::<Till>("tills").get("ann");
+    for kind in ["tills", "absent"] {
+        let call = sender.pay(node.keyed(kind).get("bob"), error.to_owned());
+        call.idempotency_key(kind).await?;
+    }
+    Ok(())
 }
 
 /// Blocks one worker thread, after a delay that lets the command's reply go out.

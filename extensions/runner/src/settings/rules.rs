@@ -124,7 +124,7 @@ impl Settings {
 
     /// Whether the tables are in a folder. A missing store counts as one.
     pub(super) fn needs_folder(&self) -> bool {
-        self.place_of_tables().map_or(self.database().is_none(), is_folder)
+        self.place_of_tables().map_or_else(|| self.database().is_none(), is_folder)
     }
 
     fn has_tls(&self) -> bool {
