@@ -71,7 +71,7 @@ async fn answers(caller: &Node) -> String {
 async fn fill(caller: &Node, node: &Node) {
     let members = caller.groups().members("workers");
     let member = members.iter().find(|pid| pid.node() == node.name()).unwrap();
-    let worker: Pid<Worker> = caller.pid(&member);
+    let worker: Pid<Worker> = caller.pid(member);
 
     worker.stall(60).unwrap();
     while worker.stall(0).is_ok() {
