@@ -4,18 +4,26 @@ use starlings::actors::DeadLetterReason;
 
 use super::*;
 
-struct Member;
+struct Member {
+    /// Whether `terminate` panics.
+    is_fragile: bool,
+}
 
 #[actor(name = "it.finishing_member")]
 impl Member {
     fn init(group: String, cx: &mut Cx<Self>) -> anyhow::Result<Self> {
         cx.node().groups().join(&group, &cx.pid())?;
-        Ok(Self)
+        Ok(Self { is_fragile: false })
     }
 
     #[cast]
     fn hear(&self) {
         RECEIVED.with_borrow_mut(|heard| heard.push(1));
+    }
+
+    #[call]
+    fn become_fragile(&mut self) {
+        self.is_fragile = true;
     }
 
     /// Exits after a while, so that messages queue up meanwhile.
@@ -27,6 +35,9 @@ impl Member {
 
     async fn terminate(&mut self, _: &ExitReason) {
         sleep(ms(50)).await;
+        if self.is_fragile {
+            std::panic::resume_unwind(Box::new("a bug"));
+        }
     }
 }
 
@@ -69,6 +80,24 @@ fn broadcasts_that_meet_a_finished_or_stopped_resident_are_no_problem() {
         wait(2).await;
         assert_eq!(members(&hosts[0]).list().await?.len(), 0);
         assert_eq!(problems(&hosts), [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_finishing_resident_that_restarts_after_a_panic_in_terminate_gets_its_broadcasts() {
+    seeds(1).allow_actor_panics().run(async |world| {
+        let hosts = alone_in_groups(&world).await?;
+        let member = members(&hosts[0]).get("s0");
+        member.become_fragile().await?;
+        member.exit(ExitReason::Normal)?;
+        sleep(ms(50)).await;
+        for _ in 0..3 {
+            hosts[0].groups().cast_all::<Member>("s0", &MemberMessage::Hear {})?;
+        }
+
+        wait(3).await;
+        assert_eq!(RECEIVED.take().len(), 3);
         Ok(())
     });
 }
