@@ -61,15 +61,16 @@ impl Host {
 
         let node = self.service.node();
         let has_lost = self.has_lost(shard) || node.has_lost_conflict(&asked.pid);
-        let is_contested = roster.side().is_some_and(|side| side.is_contested(self.service.now()));
+        let (side, now) = (roster.side().unwrap_or_default(), self.service.now());
         let hosts = self.service.read(|state| state.hosts(&self.kind));
         Some(Departure {
             instance: instance.id,
             is_finishing: judged_reason(asked.reason.clone(), &instance.handoff).is_normal(),
-            is_contested: has_lost || is_contested,
+            is_contested: has_lost || side.is_contested(now),
             has_other_hosts: hosts
                 .iter()
                 .any(|host| !host.is_local() && !host.is_on_stopping_node()),
+            has_lost_hosts: side.has_lost_hosts(now),
             is_node_leaving: node.is_leaving(),
             is_confirmed: asked.is_confirmed,
         })

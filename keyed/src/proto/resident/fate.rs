@@ -30,6 +30,8 @@ pub(crate) struct Departure {
     /// Whether the kind has a host on another node that is not shutting down. An evacuated host counts, since it takes shards
     /// again when it is the last one.
     pub(crate) has_other_hosts: bool,
+    /// Whether a lost host may return.
+    pub(crate) has_lost_hosts: bool,
     pub(crate) is_node_leaving: bool,
     /// Set when the question follows [`FateVerdict::Confirm`]: whether most hosts have the end.
     pub(crate) is_confirmed: Option<bool>,
@@ -69,7 +71,9 @@ impl ShardResidents {
         // A supervisor may start the last host again, and that may find the roster.
         let may_be_hosted_again = !is_over && !departure.is_finishing && !departure.is_node_leaving;
         let may_lose = departure.is_contested || view.checkpoints.outranking(origin).is_some();
-        if is_decided_elsewhere || may_be_hosted_again || may_lose {
+        // The end vanishes with the last host, so a lost host would never learn of it.
+        let may_be_forgotten = is_last_host && departure.has_lost_hosts;
+        if is_decided_elsewhere || may_be_hosted_again || may_lose || may_be_forgotten {
             return unknown;
         }
 

@@ -250,6 +250,7 @@ impl Model {
             is_finishing,
             is_contested: self.hosts[host].side.is_contested(self.now),
             has_other_hosts: self.peers(host).count() > 0,
+            has_lost_hosts: self.hosts[host].side.has_lost_hosts(self.now),
             is_node_leaving: false,
             is_confirmed: None,
         };

@@ -238,3 +238,19 @@ fn neither_side_of_an_even_split_knows() {
         Ok(())
     });
 }
+
+#[test]
+fn the_last_host_does_not_know_while_a_lost_one_may_be_running() {
+    seeds(2).run(async |world| {
+        let [a, b, c]: [Node; 3] = sessions_on(&world, TOTAL).await?;
+        Absence::Partition.begin(&world, &[&b, &c], &[&a]).await;
+        wait(15).await;
+        b.shutdown().await;
+        wait(1).await;
+        c.shutdown().await;
+
+        let fates = answers().await;
+        assert!(fates.contains(&Unknown) && !fates.contains(&Ends), "{fates:?}");
+        Ok(())
+    });
+}
