@@ -213,7 +213,8 @@ fn a_node_without_a_folder_or_voters_is_named_after_its_host() {
 #[cfg(unix)]
 fn a_refused_name_comes_with_its_cause() {
     let (memory, long) = (("STARLINGS_STORE", "memory"), "h".repeat(255));
-    let cases: &[(&str, &[(&str, &str)], &str)] = &[
+    type Variables<'a> = &'a [(&'a str, &'a str)];
+    let cases: &[(&str, Variables<'_>, &str)] = &[
         ("shop", &[memory, ("STARLINGS_NODE", "my.app@h")], "the part before @ must"),
         ("shop", &[memory, ("STARLINGS_NODE", "shop")], "the form name@host"),
         ("shop", &[memory, ("STARLINGS_NODE", "shop@$HOSTNAME")], "the part after @ must"),
