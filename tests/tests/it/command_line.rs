@@ -237,9 +237,10 @@ async fn an_attached_shell_lists_the_residents_of_other_nodes_with_the_failing_o
         [&json!(2), &json!("host@h2"), &json!("z")]
     );
     assert!(first["last_error"].as_str().unwrap().contains("no such file"), "{first}");
-    assert_eq!(first["start_reason"], "crash");
-    assert!(first["age"].is_number(), "{first}");
-    assert_eq!(attach(&shop, "residents filter running").await["rows"][0]["id"], "a");
+    let running = &attach(&shop, "residents filter running").await["rows"][0];
+    assert_eq!(running["id"], "a");
+    assert_eq!(running["start_reason"], "first");
+    assert!(running["age"].is_number(), "{running}");
 }
 
 #[tokio::test]
