@@ -11,6 +11,7 @@ mod lobby {
     pub mod web;
 }
 mod player;
+mod stops;
 
 mod protocol {
     pub use crate::lobby::protocol::{Event, Request, Scores};
@@ -91,32 +92,6 @@ fn an_hour_of_matches_with_a_rolling_restart_raises_no_problem_and_no_alert() {
 
         // Each of three pairs plays a match in about 15 s.
         assert!(finished_before > 300 && finished.get() > 300, "{finished_before}, {finished:?}");
-        Ok(())
-    });
-}
-
-#[test]
-fn a_match_that_is_stopped_gets_a_result_and_one_that_moves_does_not() {
-    World::seeds(1).run(async |world| {
-        let [a, b] = world.start(["a", "b"], start).await?;
-        sleep(SCRAPE_PERIOD).await;
-        let (matches, results) = (a.keyed::<Match>(MATCHES), a.cache(RESULTS)?);
-        let ids: Vec<_> = (0..20).map(|number| format!("m{number}")).collect();
-        for id in &ids {
-            matches.start(id, game::Setup { id: id.clone(), players: vec!["ada".into()] }).await?;
-        }
-
-        b.shutdown().await;
-        sleep(Duration::from_secs(1)).await;
-        for id in &ids {
-            assert_eq!(results.get::<protocol::Scores>(id)?, None);
-            matches.stop(id).await?;
-        }
-
-        sleep(Duration::from_secs(1)).await;
-        for id in &ids {
-            assert_eq!(results.get::<protocol::Scores>(id)?, Some([("ada".into(), 0)].into()));
-        }
         Ok(())
     });
 }
