@@ -102,12 +102,14 @@ impl Options {
         Ok(options)
     }
 
+    /// A name selects the workload of that name, or if there is none, a whole family.
     fn selected(&self) -> Vec<&'static Workload> {
         let is_listed = |only: &str, name: &str| only.split(',').any(|it| it.trim() == name);
         let wanted = |name: &str| self.only.as_deref().is_none_or(|it| is_listed(it, name));
+        let is_workload = |name: &str| WORKLOADS.iter().any(|workload| workload.name == name);
         WORKLOADS
             .iter()
-            .filter(|workload| wanted(workload.row) || wanted(workload.name))
+            .filter(|it| wanted(it.name) || (wanted(it.row) && !is_workload(it.row)))
             .collect()
     }
 }
