@@ -21,6 +21,11 @@ impl Member {
         RECEIVED.with_borrow_mut(|heard| heard.push(1));
     }
 
+    #[cast]
+    fn note(&self) {
+        RECEIVED.with_borrow_mut(|heard| heard.push(2));
+    }
+
     #[call]
     fn become_fragile(&mut self) {
         self.is_fragile = true;
@@ -85,7 +90,7 @@ fn broadcasts_that_meet_a_finished_or_stopped_resident_are_no_problem() {
 }
 
 #[test]
-fn a_finishing_resident_that_restarts_after_a_panic_in_terminate_gets_its_broadcasts() {
+fn a_finishing_resident_that_restarts_after_a_panic_in_terminate_gets_its_broadcasts_in_order() {
     seeds(1).allow_actor_panics().run(async |world| {
         let hosts = alone_in_groups(&world).await?;
         let member = members(&hosts[0]).get("s0");
@@ -94,10 +99,11 @@ fn a_finishing_resident_that_restarts_after_a_panic_in_terminate_gets_its_broadc
         sleep(ms(50)).await;
         for _ in 0..3 {
             hosts[0].groups().cast_all::<Member>("s0", &MemberMessage::Hear {})?;
+            member.note()?;
         }
 
         wait(3).await;
-        assert_eq!(RECEIVED.take().len(), 3);
+        assert_eq!(RECEIVED.take(), [1, 2, 1, 2, 1, 2]);
         Ok(())
     });
 }
