@@ -7,6 +7,7 @@
 mod child;
 mod proxy;
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use starlings::nodes::{NodeBuilder, Recovery};
@@ -27,22 +28,28 @@ const CASTS: u64 = 1_000;
 /// Lets a node finish what it does after it has connected, and lets a monitor fire.
 const SETTLING_TIME: Duration = Duration::from_millis(200);
 
-struct Counter(u64);
+#[derive(Default)]
+struct Counter {
+    total: u64,
+    next_number: u64,
+}
 
 #[actor(name = "bench.counter")]
 impl Counter {
     fn init() -> Self {
-        Self(0)
+        Self::default()
     }
 
     #[cast]
-    fn add(&mut self) {
-        self.0 += 1;
+    fn add(&mut self, number: u64) {
+        assert!(number >= self.next_number, "a cast is repeated or late");
+        self.next_number = number + 1;
+        self.total += 1;
     }
 
     #[call]
     fn total(&self) -> u64 {
-        self.0
+        self.total
     }
 }
 
@@ -116,10 +123,10 @@ async fn reset_connection(recovery: Recovery, costs: &mut Costs) -> Result<()> {
     let monitor = client.node.monitor(&client.counter);
     sleep(SETTLING_TIME).await;
 
-    client.cast(CASTS / 2)?;
+    client.cast(0..CASTS / 2);
     let start = Instant::now();
-    proxy.reset();
-    client.cast(CASTS / 2)?;
+    proxy.reset().await;
+    client.cast(CASTS / 2..CASTS);
     match client.counter.total().await {
         Ok(_) => costs.replies.push(start.elapsed()),
         Err(_) => costs.failed_calls += 1,
@@ -131,7 +138,7 @@ async fn reset_connection(recovery: Recovery, costs: &mut Costs) -> Result<()> {
         let reconnect = client.node.connect_to(&client.server);
         reconnect.at(client.address.clone()).await?;
     }
-    costs.lost_casts += CASTS.abs_diff(client.counter.total().await?);
+    costs.lost_casts += CASTS - client.counter.total().await?;
     client.node.shutdown().await;
     Ok(())
 }
@@ -170,11 +177,11 @@ impl Client {
         })
     }
 
-    fn cast(&self, count: u64) -> Result<()> {
-        for _ in 0..count {
-            self.counter.add()?;
+    fn cast(&self, numbers: Range<u64>) {
+        for number in numbers {
+            // A refused cast counts as lost.
+            let _ = self.counter.add(number);
         }
-        Ok(())
     }
 }
 

@@ -1,30 +1,35 @@
 //! A TCP proxy that resets its connections on request.
 
-use tokio::io::copy_bidirectional;
+use std::io;
+use std::sync::Arc;
+
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::sync::Mutex;
+use tokio::task::{JoinHandle, JoinSet};
 
 pub struct Proxy {
-    resets: watch::Sender<()>,
+    connections: Arc<Mutex<JoinSet<io::Result<()>>>>,
     accepting: JoinHandle<()>,
 }
 
 impl Proxy {
     pub fn start(listener: TcpListener, target: String) -> Self {
-        let resets = watch::Sender::new(());
-        let signal = resets.clone();
+        let connections = Arc::new(Mutex::new(JoinSet::new()));
+        let accepted = Arc::clone(&connections);
         let accepting = tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
-                tokio::spawn(forward(near, target.clone(), signal.subscribe()));
+                accepted.lock().await.spawn(forward(near, target.clone()));
             }
         });
-        Self { resets, accepting }
+        Self {
+            connections,
+            accepting,
+        }
     }
 
     /// Resets both ends of each connection, and discards the bytes that have not been forwarded yet.
-    pub fn reset(&self) {
-        self.resets.send_replace(());
+    pub async fn reset(&self) {
+        self.connections.lock().await.shutdown().await;
     }
 }
 
@@ -34,20 +39,13 @@ impl Drop for Proxy {
     }
 }
 
-async fn forward(
-    mut near: TcpStream,
-    target: String,
-    mut resets: watch::Receiver<()>,
-) -> std::io::Result<()> {
+async fn forward(mut near: TcpStream, target: String) -> io::Result<()> {
     let mut far = TcpStream::connect(target).await?;
     for stream in [&near, &far] {
         stream.set_nodelay(true)?;
         stream.set_zero_linger()?;
     }
 
-    tokio::select! {
-        biased;
-        _ = resets.changed() => Ok(()),
-        copied = copy_bidirectional(&mut near, &mut far) => copied.map(drop),
-    }
+    tokio::io::copy_bidirectional(&mut near, &mut far).await?;
+    Ok(())
 }
