@@ -67,7 +67,7 @@ class Project:
         seconds = processor_seconds() - before
 
         executable = self.target / "release/hello"
-        subprocess.run([executable], check=True, timeout=60)
+        subprocess.run([executable], stdout=subprocess.DEVNULL, check=True, timeout=60)
         return Build(seconds, executable.stat().st_size)
 
     def ir_lines(self):
