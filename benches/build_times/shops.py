@@ -5,7 +5,7 @@ Each actor is a shop with five methods and two data types of its own, and is sup
 
 import dataclasses
 
-from programs import CLUSTER, ROOT, SERDE, Program, Project, core
+from programs import CLUSTER, ROOT, SERDE, Program, Project, starlings_with
 
 # The cost of one more actor is the mean of this many further actors.
 FURTHER_ACTORS = 2
@@ -144,7 +144,7 @@ class Subject:
 LOCAL = STARLINGS.replace("NAME", "").replace("SPAWNER", "node")
 NAMED = STARLINGS.replace("NAME", 'name = "shop.@"').replace("SPAWNER", "node.on(node.name())")
 SUBJECTS = {
-    "local": Subject(core(), LOCAL, NODE),
+    "local": Subject(starlings_with(), LOCAL, NODE),
     "spawnable": Subject(CLUSTER, NAMED, NODE, is_spawnable=True),
     "kameo": Subject('kameo = "0.22"', KAMEO, KAMEO_ROOT, "#[derive(kameo::Actor)] pub struct Root;", is_peer=True),
     "ractor": Subject('ractor = "0.16"', RACTOR, RACTOR_ROOT, is_peer=True),

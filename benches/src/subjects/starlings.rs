@@ -1,4 +1,4 @@
-//! Starlings, through its facade.
+//! Starlings, through its public API.
 
 pub mod cache;
 pub mod durable;
