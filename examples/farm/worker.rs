@@ -6,7 +6,7 @@ use std::sync::Arc;
 use starlings::actors::Items;
 use starlings::prelude::*;
 
-pub(crate) const COOKIE: &str = "example cookie";
+pub(crate) const COOKIE: &str = "an example secret";
 
 /// Only the hosts implement this.
 pub(crate) trait Engine: Send + Sync {

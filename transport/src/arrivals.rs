@@ -2,15 +2,23 @@
 //!
 //! [`Places`] decides which handshake is evicted; this module runs the handshakes and aborts the evicted ones. Each
 //! listener has one [`Arrivals`], and so does each pipe listener that has a handshake of its own.
+//!
+//! Handshakes share their thread with the heartbeats, and a client causes a key exchange before it has authenticated. So the
+//! handshakes of a listener take *turns*: one computes at a time, and the thread serves its timers and sockets in between. A
+//! limit on their rate would save more processor time, but would let a slower flood keep the cluster's own nodes out.
 
+use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use parking_lot::Mutex;
 use starlings_runtime::BoxFuture;
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Platform;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::sync::Semaphore;
+use tokio::task::{AbortHandle, JoinSet, yield_now};
 
 use crate::clock::Clock;
 use crate::proto::places::{Places, Room};
@@ -23,6 +31,7 @@ mod tests;
 pub struct Arrivals<T> {
     tasks: JoinSet<(T, Arc<Place>)>,
     shared: Arc<Mutex<Shared>>,
+    turn: Arc<Semaphore>,
     clock: Clock,
     /// The platform to run the handshakes on, if the node may be simulated.
     platform: Option<Platform>,
@@ -40,6 +49,7 @@ struct Shared {
 pub struct Place {
     number: u64,
     shared: Arc<Mutex<Shared>>,
+    turn: Arc<Semaphore>,
 }
 
 impl<T: Send + 'static> Arrivals<T> {
@@ -48,7 +58,8 @@ impl<T: Send + 'static> Arrivals<T> {
         let places = Places::new(places_max);
         let shared = Shared { places, tasks: OrdMap::new(), places_max };
         let shared = Arc::new(Mutex::new(shared));
-        Self { tasks: JoinSet::new(), shared, clock: Clock::start(), platform: None }
+        let turn = Arc::new(Semaphore::new(1));
+        Self { tasks: JoinSet::new(), shared, turn, clock: Clock::start(), platform: None }
     }
 
     /// Runs the handshakes as tasks of this platform.
@@ -76,6 +87,16 @@ impl<T: Send + 'static> Arrivals<T> {
         self.clock.sleep_until(then)
     }
 
+    /// Runs `accept` once the handshakes that are waiting for a turn have had it. Otherwise new connections could evict
+    /// handshakes faster than those are served, and none would finish.
+    pub fn after_turn<F: Future>(&self, accept: F) -> impl Future<Output = F::Output> + use<T, F> {
+        let turn = self.turn.clone();
+        async move {
+            drop(turn.acquire().await);
+            accept.await
+        }
+    }
+
     /// Runs the handshake of a connection from `remote`. If there is no free place, another handshake is evicted. If
     /// none can be evicted, `handshake` is dropped without being called.
     pub fn spawn<F>(&mut self, remote: &str, handshake: impl FnOnce(Arc<Place>) -> F)
@@ -93,7 +114,8 @@ impl<T: Send + 'static> Arrivals<T> {
         if let Some(evicted) = evicted {
             evicted.abort();
         }
-        let place = Arc::new(Place { number: entered.number, shared: self.shared.clone() });
+        let (shared, turn) = (self.shared.clone(), self.turn.clone());
+        let place = Arc::new(Place { number: entered.number, shared, turn });
         let handshake = handshake(place.clone());
         let task: BoxFuture<'static, _> = Box::pin(async move {
             let outcome = handshake.await;
@@ -133,6 +155,26 @@ impl Place {
     /// Records that the peer has authenticated, which protects its handshake from eviction.
     pub fn prove(&self) {
         self.shared.lock().places.prove(self.number);
+    }
+
+    /// Runs a part of the handshake that may compute for long, and polls it only in this handshake's turn.
+    pub async fn in_turn<F: Future>(&self, work: F) -> F::Output {
+        let mut work = pin!(work);
+        loop {
+            let turn = self.turn.acquire().await;
+            yield_now().await;
+            if let Poll::Ready(output) = poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
+                return output;
+            }
+            drop(turn);
+
+            // Sleep until `work` wakes this task.
+            let mut is_woken = false;
+            poll_fn(|_| {
+                if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
+        }
     }
 }
 

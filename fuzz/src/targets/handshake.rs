@@ -18,6 +18,7 @@ pub(crate) fn party(name: &str) -> Party {
         pulse: Pulse { heartbeat_ms: 1000, silent_ms: 5000 },
         lanes: 4,
         unpacks: true,
+        allows_plain: true,
     }
 }
 
@@ -60,18 +61,28 @@ pub fn run(bytes: &[u8]) {
         if let (Some(Handshake::Proof(proof)), Some(said)) = (&mut message, &said)
             && *proof == [0; 32]
         {
-            let (hello, challenge) = said;
-            *proof = cookie().prove(Prover::Dialler, Said { hello, challenge, channel: None });
+            let (hello, challenge, offers_plain) = said;
+            let offers_plain = *offers_plain;
+            *proof = cookie()
+                .prove(Prover::Dialler, Said { hello, challenge, channel: None, offers_plain });
         }
         if std::mem::take(&mut is_first) {
             listener.handle(ListenerInput::Opened(opening.clone()), &mut from_listener);
-            if let (Opening::Hello(hello), Some(Output::Send(Handshake::Challenge(challenge)))) =
+            if let (Opening::Hello(hello), Some(Output::Send(answer))) =
                 (opening, from_listener.first())
+                && let Some(challenge) = answer.challenge()
             {
-                said = Some((*hello, challenge.clone()));
+                let offers_plain = matches!(answer, Handshake::PlainChallenge(_));
+                said = Some((*hello, challenge.clone(), offers_plain));
             }
         } else {
             listener.handle(ListenerInput::Received(message), &mut from_listener);
+        }
+        if from_listener.last() == Some(&Output::Encrypt) {
+            listener.handle(ListenerInput::Encrypted([3; 32]), &mut from_listener);
+        }
+        if from_dialler.last() == Some(&Output::Encrypt) {
+            from_dialler.extend(dialler.prove_on([3; 32]).map(Output::Send));
         }
         if matches!(from_listener.last(), Some(Output::Proven(_))) {
             let greeting = vec![2];

@@ -235,6 +235,7 @@ const sessions = {
     const rows = sessions.rows.map(withFlow).sort((one, other) => isBackedUp(other) - isBackedUp(one) || byName(pairOf(one.from, one.peer), pairOf(other.from, other.peer)));
     return [card('sessions', 'Sessions', 'each is listed from both ends; backed-up sessions come first', listing([
       { ...NODE, title: 'From', show: row => [mark(isBackedUp(row) ? 'warn' : 'good'), row.from] }, { key: 'peer', title: 'To', show: row => row.peer + (row.is_hidden ? ' (hidden)' : '') }, { key: 'address', title: 'Address' },
+      { key: 'is_encrypted', title: 'Encrypted', show: row => ({ true: 'yes', false: 'no' })[row.is_encrypted] ?? 'unknown' },
       { key: 'via', title: 'Detour through' }, { key: 'resumptions', title: 'Resumed', as: 'count' },
       { key: 'out', title: 'Out', as: 'flow' }, { key: 'in', title: 'In', as: 'flow' }, { key: 'messageRate', title: 'Messages/s out', as: 'count' },
       { key: 'queued', title: 'Send queue', as: 'bytes', warn: LIMITS.queued }, { key: 'paused', title: 'Full mailboxes on peer', as: 'count', warn: 1 }, { key: 'age', title: 'Age', as: 'span' },

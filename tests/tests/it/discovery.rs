@@ -138,7 +138,7 @@ fn strategies_are_values_too() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_on_all_interfaces_find_those_of_their_machine() {
     let start = |name| {
-        let builder = Node::builder(name).listen("0.0.0.0:0").cookie("all interfaces");
+        let builder = Node::builder(name).listen("0.0.0.0:0").cookie("a cookie for all interfaces");
         builder.discover("machine:").start()
     };
     let (a, b) = (start("a@localhost").await.unwrap(), start("b@localhost").await.unwrap());

@@ -1,3 +1,4 @@
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -86,4 +87,32 @@ fn a_source_is_an_address_or_a_network() {
     ] {
         assert_eq!(source(remote), expected);
     }
+}
+
+/// Goal: another task of the handshakes' thread runs although all places have work to do.
+/// Method: the first piece of work wakes that task.
+#[tokio::test(start_paused = true)]
+async fn handshakes_take_turns_with_the_other_tasks_of_their_thread() {
+    const PLACES: u32 = 200;
+    let mut arrivals = Arrivals::new(PLACES as usize);
+    let done = Arc::new(AtomicU32::new(0));
+    let (ring, mut bell) = mpsc::channel(1);
+    for n in 0..PLACES {
+        let (done, ring) = (done.clone(), ring.clone());
+        let work = async move {
+            if done.fetch_add(1, Ordering::Relaxed) == 0 {
+                ring.try_send(()).unwrap();
+            }
+        };
+        arrivals.spawn(&format!("10.0.0.1:{n}"), |place| async move { place.in_turn(work).await });
+    }
+
+    let seen = done.clone();
+    let heartbeat = tokio::spawn(async move {
+        bell.recv().await;
+        seen.load(Ordering::Relaxed)
+    });
+    assert!(heartbeat.await.unwrap() <= 2);
+    arrivals.after_turn(async {}).await;
+    assert_eq!(done.load(Ordering::Relaxed), PLACES, "a new connection waits for them");
 }

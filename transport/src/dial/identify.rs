@@ -17,6 +17,7 @@ use std::sync::Arc;
 use starlings_runtime::{NodeId, NodeIdError, NodeInstance};
 use tokio::time::timeout;
 
+use crate::cookie::ShortCookie;
 use crate::greet;
 use crate::hub::Hub;
 use crate::pipe::{Connection, DialError};
@@ -63,11 +64,17 @@ async fn probe<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Responder, Pr
     let session = hub.settings.random();
     let nobody: NodeId = probe_name(session).parse().map_err(ProbeError::of::<NodeIdError>)?;
 
+    let cookie = &hub.settings.cookie;
+    cookie.check_reach(address)?;
     let mut connection = pipe.dial(address).await?;
+    cookie.check_reach(&connection.remote_address)?;
+
     let nonce = greet::nonce().map_err(ProbeError::of)?;
     let name = match ask(hub, &mut connection, session, me.clone(), nobody.clone(), nonce).await? {
         Some(Handshake::Refuse(Refusal::NotThisNode(name))) => name,
-        Some(Handshake::Challenge(challenge)) => challenge.listener.node,
+        Some(Handshake::Challenge(challenge) | Handshake::PlainChallenge(challenge)) => {
+            challenge.listener.node
+        }
         answer => return Err(ProbeError::unexpected(answer)),
     };
     if name == nobody {
@@ -91,7 +98,7 @@ async fn probe<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Responder, Pr
             hub.report_duplicate(answer.listener.incarnation, address);
             Ok(Responder::LaterDuplicate)
         }
-        Some(Handshake::Challenge(_)) => Ok(Responder::ThisNode),
+        Some(Handshake::Challenge(_) | Handshake::PlainChallenge(_)) => Ok(Responder::ThisNode),
         answer => Err(ProbeError::unexpected(answer)),
     }
 }
@@ -134,5 +141,11 @@ impl From<DialError> for ProbeError {
             DialError::Unreachable(error) => Self::of(error),
             DialError::BadAddress(why) | DialError::Handshake(why) => Self::of(why),
         }
+    }
+}
+
+impl From<ShortCookie> for ProbeError {
+    fn from(short: ShortCookie) -> Self {
+        Self { why: short.to_string(), is_refusal: true }
     }
 }

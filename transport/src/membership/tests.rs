@@ -190,7 +190,7 @@ async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
     forged.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for output in outbox {
-        let Output::Send { to, bytes } = output else { continue };
+        let Output::Send { to, bytes, .. } = output else { continue };
         socket.send_to(&bytes, to.as_str()).await.unwrap();
     }
     let believes = |membership: &Membership<FakeRuntime>| {

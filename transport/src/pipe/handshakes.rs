@@ -61,6 +61,7 @@ impl Handshakes {
         loop {
             let room = running.room();
             let opens = running.opens(room);
+            let arrival = running.after_turn(accept());
             tokio::select! {
                 biased;
                 Some(ended) = running.next() => {
@@ -70,11 +71,11 @@ impl Handshakes {
                         None => self.refusals.add(AUTH_TIMED_OUT, "", &AUTH_TIMED_OUT),
                     }
                 }
-                accepted = accept(), if room == Room::Now => {
+                accepted = arrival, if room == Room::Now => {
                     let (stream, remote) = accepted?;
                     let handshake = handshake(stream, remote.clone());
                     let handshake = with_timeout(handshake, remote.clone(), self.refusals());
-                    running.spawn(&remote, |_| handshake);
+                    running.spawn(&remote, |place| async move { place.in_turn(handshake).await });
                 }
                 () = opens, if room != Room::Now => {}
             }

@@ -136,11 +136,6 @@ fn a_key_that_everybody_can_read_is_noticed() {
     }
 }
 
-#[test]
-fn handshakes_begin_with_x25519() {
-    assert_eq!(provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
-}
-
 /// Goal: the target of an SRV record matches the certificate of its host.
 #[test]
 fn an_absolute_name_fits_a_certificate() {

@@ -2,6 +2,7 @@
 
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
+use super::forms::Form;
 use super::wire::Address;
 
 /// An event at a member.
@@ -31,6 +32,8 @@ pub enum Output {
         to: Address,
         /// The datagram.
         bytes: Vec<u8>,
+        /// Whether the driver encrypts it.
+        form: Form,
     },
     /// A member is up.
     Up {

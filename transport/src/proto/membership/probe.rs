@@ -189,12 +189,14 @@ impl State {
         let nack_at = Some(now + self.config.probe_timeout * 4 / 5);
         let forget_at = now + self.config.probe_interval * super::HEALTH_MULTIPLE_MAX;
         let ping = Message::Ping { number: own, to: target.clone() };
-        // Only the address, and the accusation against the target, matter here.
-        let incarnation = self.members.get(&target).map(|known| known.incarnation);
-        let incarnation = incarnation.unwrap_or(starlings_runtime::Incarnation(0));
+        // Only the address, the form of the datagram, and the accusation against the target matter here.
+        let known = self.members.get(&target);
+        let incarnation =
+            known.map_or(starlings_runtime::Incarnation(0), |known| known.incarnation);
+        let refutation = known.map_or(self.me.refutation, |known| known.refutation);
         let member = NodeInstance { node: target.clone(), incarnation };
         self.relays.insert(own, Relay { requester, number, target, nack_at, forget_at });
-        self.send(&Fact { member, refutation: 0, address }, &ping, outbox);
+        self.send(&Fact { member, refutation, address }, &ping, outbox);
     }
 
     /// Sends a nack to each requester whose target has not answered in time.

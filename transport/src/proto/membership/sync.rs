@@ -7,10 +7,10 @@ use starlings_runtime::NodeId;
 use starlings_runtime::ordered::OrdSet;
 
 use super::State;
-use super::TAG_BYTES;
 use super::events::Output;
+use super::forms::Form;
 use super::joining::Joining;
-use super::wire::{self, Address, DATAGRAM_BYTES_MAX, Fact, Message};
+use super::wire::{self, Address, BODY_BYTES_MAX, Fact, Message};
 
 /// The maximum number of seeds that a node keeps. Excess seeds are dropped at random, starting with those at which no
 /// member is known.
@@ -34,6 +34,7 @@ const DOWN_PINGS_AT_ONCE: usize = 8;
 #[derive(Debug)]
 pub(super) struct Transfer {
     to: Address,
+    form: Form,
     /// The last member of the table that was sent.
     after: Option<NodeId>,
 }
@@ -58,6 +59,7 @@ impl State {
             dropped.extend(present);
             for seed in dropped.iter().take(excess) {
                 self.seeds.remove(seed);
+                self.greeted_seeds.remove(seed);
             }
             self.metrics.dropped += u64::try_from(excess).unwrap_or(u64::MAX);
         }
@@ -78,7 +80,8 @@ impl State {
         let sync = Message::Sync { digest: self.digest(), is_answer: false };
         for seed in absent {
             let datagram = wire::begin(&self.me, &sync);
-            self.seal_and_send(seed, datagram, outbox);
+            let form = self.take_form_for_seed(&seed);
+            self.seal_and_send(seed, form, datagram, outbox);
         }
         self.ping_down_members(outbox);
         let pause = if is_alone { self.config.probe_interval } else { self.config.rejoin_interval };
@@ -138,7 +141,8 @@ impl State {
             self.metrics.dropped += 1;
             return;
         }
-        self.transfers.push_back(Transfer { to: from.address.clone(), after: None });
+        let (to, form) = (from.address.clone(), Form::read_by(from));
+        self.transfers.push_back(Transfer { to, form, after: None });
     }
 
     /// Sends parts of this node's table to members whose table differs.
@@ -155,14 +159,14 @@ impl State {
                 self.members.after(after.as_ref()).filter(|(_, member)| !member.is_inherited_down);
             for (node, member) in to_send {
                 let update = wire::encode(&member.update(node));
-                if datagram.len() + update.len() > DATAGRAM_BYTES_MAX - TAG_BYTES {
+                if datagram.len() + update.len() > BODY_BYTES_MAX {
                     is_done = false;
                     break;
                 }
                 datagram.extend_from_slice(&update);
                 transfer.after = Some(node.clone());
             }
-            self.seal_and_send(transfer.to.clone(), datagram, outbox);
+            self.seal_and_send(transfer.to.clone(), transfer.form, datagram, outbox);
             if !is_done {
                 // Round-robin, so that a long transfer does not hold up the others.
                 self.transfers.push_back(transfer);

@@ -15,12 +15,20 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use starlings_runtime::{Escaped, NodeId, NodeInstance};
 
+use crate::seal::TAG_BYTES;
+
 /// The version of these datagrams. Datagrams of another version are ignored.
 pub const MEMBERSHIP_VERSION: u8 = 1;
 
-/// The maximum size of a datagram in bytes, including the tag. Common networks carry this size without fragmentation.
+/// The maximum size of a datagram in bytes, including the tag and the encryption. Common networks carry this size without fragmentation.
 /// Updates that do not fit go into the next datagram.
 pub const DATAGRAM_BYTES_MAX: usize = 1400;
+
+/// How many bytes a datagram gains when the driver encrypts it: a nonce and another tag.
+pub const ENCRYPTION_BYTES: usize = 24 + 16;
+
+/// The size to which a datagram is filled before its tag is appended.
+pub(super) const BODY_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - ENCRYPTION_BYTES - TAG_BYTES;
 
 /// The maximum length of an address in bytes, the same as for a node name. A longer address is rejected when it is
 /// created or decoded.

@@ -42,7 +42,7 @@ fn proofs_have_their_bytes_with_a_channel_and_without() {
         ),
     ];
     for (prover, channel, expected) in table {
-        let said = Said { hello: &hello, challenge: &challenge, channel };
+        let said = Said { hello: &hello, challenge: &challenge, channel, offers_plain: false };
         assert_eq!(hex(&Cookie::new(*b"secret").prove(prover, said)), expected);
     }
 }

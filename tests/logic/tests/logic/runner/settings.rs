@@ -17,6 +17,7 @@ const VOTER: &[(&str, &str)] = &[
     ("OBSERVER_TOKEN", "S3cret-token-of-the-page"),
     ("NAMES", "off"),
     ("RECOVERY", "detour"),
+    ("ENCRYPTION", "off"),
     ("CREATE_UNTIL", "2020-01-05"),
     ("GRACE_PERIOD", "45"),
 ];
@@ -62,6 +63,7 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("NAMES", "OFF"),
         ("NAMES", ""),
         ("RECOVERY", "Detour"),
+        ("ENCRYPTION", "OFF"),
         ("GRACE_PERIOD", "45 S"),
         ("GRACE_PERIOD", "45 seconds"),
         ("GRACE_PERIOD", "0m45s"),
@@ -161,6 +163,7 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("CREATE", "false")], "CREATE must"),
         (&[("GRACE_PERIOD", "-1m")], "GRACE_PERIOD must"),
         (&[("NAMES", "no")], "NAMES must"),
+        (&[("ENCRYPTION", "no")], "ENCRYPTION must be `on` or `off`"),
         (&[("RECOVERY", "on")], "RECOVERY must be `off`, `resume` or `detour`"),
         (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),

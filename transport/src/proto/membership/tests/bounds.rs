@@ -1,8 +1,9 @@
 use std::time::Duration;
 
 use super::super::{
-    ACCUSERS_MAX, ADDRESS_BYTES_MAX, Address, DATAGRAM_BYTES_MAX, DOWN_MAX, HEALTH_MULTIPLE_MAX,
-    Input, MEMBERS_MAX, Message, NEWS_MAX, Output, RELAYS_MAX, SEEDS_MAX, TRANSFERS_MAX, Update,
+    ACCUSERS_MAX, ADDRESS_BYTES_MAX, Address, DATAGRAM_BYTES_MAX, DOWN_MAX, ENCRYPTION_BYTES,
+    HEALTH_MULTIPLE_MAX, Input, MEMBERS_MAX, Message, NEWS_MAX, Output, RELAYS_MAX, SEEDS_MAX,
+    TRANSFERS_MAX, Update,
 };
 use super::{Member, address, down, fact, is_up, suspect};
 
@@ -162,7 +163,7 @@ fn no_datagram_is_longer_than_its_bound() {
             bytes.push(datagram.len());
         }
     }
-    assert!(bytes.iter().all(|bytes| *bytes <= DATAGRAM_BYTES_MAX));
+    assert!(bytes.iter().all(|bytes| *bytes + ENCRYPTION_BYTES <= DATAGRAM_BYTES_MAX));
     assert!(
         bytes.iter().any(|bytes| *bytes > DATAGRAM_BYTES_MAX - 300),
         "datagrams are filled almost to the limit"

@@ -35,7 +35,11 @@ impl Dialled {
         self.dialler.handle(Some(message.clone()), &mut outbox);
         let said = outbox.into_iter().find_map(|output| match output {
             Output::Send(message) => Some(message),
-            Output::Done(_) | Output::Failed(_) | Output::Challenged | Output::Proven(_) => None,
+            Output::Done(_)
+            | Output::Failed(_)
+            | Output::Challenged
+            | Output::Encrypt
+            | Output::Proven(_) => None,
         });
         said.ok_or(message)
     }
