@@ -5,6 +5,8 @@ use starlings::nodes::Encryption;
 use starlings::prelude::*;
 use starlings_fixtures::tcp;
 
+mod recordings;
+
 const SHORT: &str = "fifteen bytes..";
 const LONG: &str = "0123456789abcdef";
 const REMEDY: &str = "openssl rand -hex 32";
