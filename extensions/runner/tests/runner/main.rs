@@ -7,6 +7,7 @@ mod bank;
 mod check;
 mod common;
 mod deployments;
+mod encryption;
 mod lifecycle;
 mod observer;
 mod procedures;
