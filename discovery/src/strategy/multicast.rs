@@ -158,6 +158,13 @@ struct Listener {
     answered: Option<Instant>,
 }
 
+/// Whether a node announces itself only on this machine. A loopback address is of no use to others, and a short cookie could be
+/// guessed from a datagram.
+fn stays_on_loopback(here: &LocalNode) -> bool {
+    let address = here.address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
+    address.is_some_and(|address| address.ip().is_loopback()) || here.seal.stays_on_loopback()
+}
+
 /// Opens a socket whose port several nodes of a machine can share.
 fn socket(domain: Domain, address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
@@ -260,10 +267,7 @@ impl Listener {
 
     /// Announces this node on each interface. IPv4 goes last, so that its address wins where both are heard.
     async fn announce(&mut self, here: &LocalNode, asks: bool) {
-        let socket_address =
-            here.address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
-        // A loopback address is of no use to other machines.
-        let is_loopback = socket_address.is_some_and(|address| address.ip().is_loopback());
+        let is_loopback = stays_on_loopback(here);
         let mut next_datagram = || {
             self.number += 1;
             let node = here.node.clone();
@@ -365,6 +369,13 @@ mod tests {
         };
         let seal = Seal::new(&Cookie::new(cookie), PURPOSE);
         LocalNode::new(node, Some(format!("127.0.0.1:{}", name.len())), seal, None)
+    }
+
+    #[test]
+    fn a_node_with_a_short_cookie_announces_itself_only_on_loopback() {
+        let silent = |cookie| LocalNode { address: None, ..here("a", cookie) };
+        assert!(stays_on_loopback(&silent(b"secret")));
+        assert!(!stays_on_loopback(&silent(b"0123456789abcdef")));
     }
 
     /// Returns a group with a port of its own, and the socket that reserves the port.

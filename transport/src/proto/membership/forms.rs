@@ -4,7 +4,7 @@
 //! no longer accepted.
 
 use super::State;
-use super::wire::{Address, Fact};
+use super::wire::Fact;
 
 /// The first refutation number of a member that reads encrypted datagrams. Members of 0.1.8 count from 0, and pass this number on
 /// unchanged, so every member knows which others are old.
@@ -17,7 +17,8 @@ pub enum Form {
     Encrypted,
     /// In plain text, to a member of 0.1.8.
     Plain,
-    /// Once in each form, to a seed whose release is unknown. Such a datagram names only its sender.
+    /// Once in each form, to a seed at which no member is up. It may have been rolled back at any time, and could not join again
+    /// if it read nothing. Such a datagram names only its sender.
     Both,
 }
 
@@ -31,14 +32,5 @@ impl State {
     /// Tells the other members that this one reads encrypted datagrams. Call it before the first input.
     pub(crate) const fn announce_encryption(&mut self) {
         self.me.refutation = ENCRYPTING_FROM;
-    }
-
-    /// A seed that is down, or is known by a host name, is contacted for as long as this node runs. In a cluster without old
-    /// members, it gets plain text only the first time.
-    pub(super) fn take_form_for_seed(&mut self, seed: &Address) -> Form {
-        let is_first = self.greeted_seeds.insert(seed.clone());
-        let is_alone = self.members.up_len() == 0;
-        let has_old_member = self.members.up().any(|(_, up)| up.refutation < ENCRYPTING_FROM);
-        if is_first || is_alone || has_old_member { Form::Both } else { Form::Encrypted }
     }
 }

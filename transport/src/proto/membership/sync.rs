@@ -59,7 +59,6 @@ impl State {
             dropped.extend(present);
             for seed in dropped.iter().take(excess) {
                 self.seeds.remove(seed);
-                self.greeted_seeds.remove(seed);
             }
             self.metrics.dropped += u64::try_from(excess).unwrap_or(u64::MAX);
         }
@@ -80,8 +79,7 @@ impl State {
         let sync = Message::Sync { digest: self.digest(), is_answer: false };
         for seed in absent {
             let datagram = wire::begin(&self.me, &sync);
-            let form = self.take_form_for_seed(&seed);
-            self.seal_and_send(seed, form, datagram, outbox);
+            self.seal_and_send(seed, Form::Both, datagram, outbox);
         }
         self.ping_down_members(outbox);
         let pause = if is_alone { self.config.probe_interval } else { self.config.rejoin_interval };

@@ -40,7 +40,7 @@ fn member_beside(refutation: Option<u32>) -> Member {
 }
 
 #[test]
-fn only_old_members_and_seeds_that_may_be_old_get_plain_text() {
+fn only_old_members_and_absent_seeds_get_plain_text() {
     assert_eq!(forms(&mut member_beside(None))[SEED], [Form::Both]);
 
     let beside_old = forms(&mut member_beside(Some(3)));
@@ -49,5 +49,5 @@ fn only_old_members_and_seeds_that_may_be_old_get_plain_text() {
 
     let beside_new = forms(&mut member_beside(Some(1 << 20)));
     assert_eq!(beside_new["other:1"], [Form::Encrypted]);
-    assert_eq!(beside_new[SEED], [Form::Both, Form::Encrypted]);
+    assert_eq!(beside_new[SEED], [Form::Both], "a seed that is rolled back knows nobody");
 }
