@@ -16,7 +16,9 @@ fn a_shell_that_is_told_to_exit_at_its_prompt_leaves_the_terminal_as_it_was() {
     let before = tcgetattr(&terminal.slave).unwrap();
     let end = || Stdio::from(terminal.slave.try_clone().unwrap());
     let mut command = Command::new(starlings());
-    command.args(["shell", "--name", "a@localhost"]).env("STARLINGS_COOKIE", "it");
+    command
+        .args(["shell", "--name", "a@localhost"])
+        .env("STARLINGS_COOKIE", starlings_fixtures::COOKIE);
     command.env("TERM", "xterm").stdin(end()).stdout(end()).stderr(Stdio::null());
     let mut child = command.spawn().unwrap();
     let (mut screen, mut shown) = (File::from(terminal.master), Vec::new());

@@ -254,7 +254,7 @@ fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
         for at in 0..len {
             let name = format!("n{at}");
             let node = Node::builder(&format!("shop@{name}"))
-                .cookie("it")
+                .cookie(starlings_fixtures::COOKIE)
                 .listen(format!("memory:{name}"));
             let node = node
                 .pipe(network.pipe(&name))
@@ -311,8 +311,9 @@ fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_
     let (node, observing) = runtime.block_on(async {
         let mut nodes = Vec::new();
         for name in ["a", "b", "c"] {
-            let node =
-                Node::builder(&format!("{name}@h")).cookie("it").listen(format!("memory:{name}"));
+            let node = Node::builder(&format!("{name}@h"))
+                .cookie(starlings_fixtures::COOKIE)
+                .listen(format!("memory:{name}"));
             let node =
                 node.pipe(network.pipe(name)).tables(["a@h", "b@h", "c@h"]).start().await.unwrap();
             node.connect_to("a@h").at("memory:a").await.ok();

@@ -26,7 +26,7 @@ async fn live(network: &MemoryNetwork, incarnation: u64) -> Node {
     let mut parts = NodeParts::new(instance);
     announce(&mut parts);
     let node = parts.start();
-    let mut config = TransportConfig::new(Cookie::new(*b"it"));
+    let mut config = TransportConfig::new(Cookie::new(starlings_fixtures::COOKIE));
     config.threads = 0;
     let transport = Transport::start(config, node.ingress(), network.pipe("b")).await.unwrap();
     node.set_carrier(transport as Arc<dyn Carrier>);
