@@ -116,7 +116,7 @@ pub fn resumed(before: usize, bytes: &[u8], step: usize) -> Option<Vec<u8>> {
 /// The bytes that a lane sends on a new connection, after it has written `bytes`, and the peer has acknowledged these offsets.
 #[must_use]
 pub fn replayed(bytes: &[u8], acknowledged: &[u64]) -> Vec<u8> {
-    let mut retained = Retained::new(Arc::default());
+    let mut retained = Retained::default();
     let (copied, shared) = bytes.split_at(bytes.len() / 2);
     retained.push(copied);
     retained.push_shared(&Arc::new(shared.to_vec().into()), 0..shared.len());

@@ -48,11 +48,14 @@ const SMALL_BATCH_BYTES_MAX: usize = 4 << 10;
 /// exits, cannot be refused. A peer that lets 64 MiB of them pile up is not keeping up.
 pub const LANE_BYTES_HARD: usize = 64 << 20;
 
+/// The capacity in bytes of a lane's buffer while the lane carries only heartbeats.
+const IDLE_BYTES: usize = 512;
+
 /// The capacities in bytes that a lane's buffer grows through: for an idle lane, a lane with a few messages, a lane in
 /// use, and a lane at its soft limit. Growing by doubling would touch twice as much memory. The first touch of memory
 /// can take longer than the casts that go into it: up to 10 ms for a huge page, on a virtual machine that has returned
 /// its free memory to the host.
-const GROWTH: [usize; 4] = [512, 4 << 10, 64 << 10, LANE_BYTES_SOFT + FRAME_BYTES_MAX];
+const GROWTH: [usize; 4] = [IDLE_BYTES, 4 << 10, 64 << 10, LANE_BYTES_SOFT + FRAME_BYTES_MAX];
 
 /// The sending side of one lane.
 #[derive(Debug, Default)]
@@ -341,6 +344,11 @@ impl Lane {
             buffer.background_senders.clear();
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
             let senders = std::mem::take(&mut buffer.senders);
+            if senders.envelopes == 0 {
+                // Only a quiet lane sends a heartbeat by itself, so neither buffer is needed.
+                buffer.bytes.shrink_to(IDLE_BYTES);
+                batch.shrink_to(IDLE_BYTES);
+            }
             drop(buffer);
 
             self.meter.note_messages(senders.envelopes.into());

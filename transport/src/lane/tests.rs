@@ -3,7 +3,7 @@ use std::time::Duration;
 use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::time::timeout;
 
-use super::{AppendError, LANE_BYTES_HARD, LANE_BYTES_SOFT, Lane, Work};
+use super::{AppendError, IDLE_BYTES, LANE_BYTES_HARD, LANE_BYTES_SOFT, Lane, Work};
 use crate::frame::{ENVELOPE_BYTES_MAX, FRAME_BYTES_FULL};
 use crate::wire::FrameKind;
 
@@ -54,6 +54,18 @@ fn batch_is_busy_if_several_senders_or_a_stream_are_in_it() {
     };
     let seen = [&[0, 0][..], &[0, 1], &[1], &[2, 2, 1, 2], &[3; 7], &[3; 8]].map(is_busy);
     assert_eq!(seen, [false, true, false, true, false, true]);
+}
+
+#[test]
+fn a_quiet_lane_frees_its_buffers() {
+    let (lane, mut batch) = (Lane::default(), Vec::new());
+    for _ in 0..2 {
+        fill(&lane, Urgency::Refusable);
+        lane.take(&mut batch);
+    }
+    lane.append_frame(FrameKind::Heartbeat, &[]).unwrap();
+    lane.take(&mut batch);
+    assert_eq!([batch.capacity(), lane.buffer.lock().bytes.capacity()], [IDLE_BYTES; 2]);
 }
 
 #[test]

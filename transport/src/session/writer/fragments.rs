@@ -141,6 +141,7 @@ async fn write_uncompressed(
             Some(resumable) => {
                 poll_fn(|context| {
                     resumable.poll_outgoing(context, |connection, retained, context| {
+                        ready!(resumable.stream.poll_room(retained, bytes - written, context));
                         let count = ready!(connection.poll_write_vectored(context, rest))?;
                         retain(frames, written..written + count, retained);
                         Poll::Ready(Ok(count))
