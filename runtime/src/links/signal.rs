@@ -98,6 +98,11 @@ impl Signal {
         }
     }
 
+    /// Whether the signal tells a link or a monitor that its actor has exited.
+    pub(crate) const fn reports_exit(&self) -> bool {
+        matches!(self, Self::Exit { linked: true, .. } | Self::Down { .. })
+    }
+
     /// Whether this signal supersedes an earlier one to the same actor, because both create or remove the receiver's
     /// half of the same link.
     pub(crate) fn replaces(&self, earlier: &Self) -> bool {

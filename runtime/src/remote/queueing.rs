@@ -2,12 +2,10 @@
 //!
 //! The peer's *route* holds the queue and the current session under one lock. An envelope is queued if no session is open,
 //! or if its sender already has envelopes in the queue. A *request* is an envelope that expects an answer, such as a call.
-//! Requests, replies and stream items are also queued if their *lane*, one of the session's ordered streams, is busy.
+//! Requests, replies, stream items and exits are also queued if their *lane*, one of the session's ordered streams, is busy.
 //! A *sender* is identified by a [`LaneKey`], and a lane by its number. Many senders share one lane.
 
 use std::sync::Arc;
-
-use tokio::time::Instant;
 
 use crate::codec::MethodKey;
 use crate::diagnostics::problems::Problem;
@@ -44,7 +42,7 @@ impl Peer {
 
         // The queue's limits count only the length of an envelope, so its spare capacity is released.
         let envelope = envelope.into_boxed_slice().into();
-        let entry = Entry { options, envelope, since: Instant::now() };
+        let entry = Entry::new(options, envelope);
         self.change_route(|route| {
             match route.state {
                 State::Down if options.dials => {

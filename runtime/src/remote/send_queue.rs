@@ -9,6 +9,9 @@
 //! otherwise keep the lane full. Under overload, old requests are refused, or each would be sent too late for its answer.
 //! A reply waits in the same way, and an old one is dropped, or the connection would carry only replies that nobody awaits.
 //! Callers that drop their calls have no known deadline. Their envelopes are withdrawn, and the newest of the others go first.
+//!
+//! The signals and errors that report an actor's exit wait too, but are never dropped. They share one copy of the reason, and
+//! each is put together when its lane has room.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -45,6 +48,16 @@ const CAST_BYTES_MAX: usize = 1 << 20;
 /// them all at once.
 pub(super) const FORCED_BYTES_MAX: usize = 32 << 20;
 
+/// The bytes of the reports of exits that wait for one peer. It is enough for all the links and monitors that the peer may have by
+/// default. A further report ends the session.
+const EXIT_BYTES_MAX: usize = 1 << 30;
+
+/// The reports of one exit differ only within this many bytes at their start, which hold their kind and up to three numbers.
+const EXIT_HEAD_BYTES: usize = 32;
+
+/// What a waiting report of an exit is taken to need in addition to its envelope.
+const EXIT_OVERHEAD_BYTES: usize = 192;
+
 /// Under overload, a request is sent only if its remaining time is this many times as long as its wait so far.
 const TIME_LEFT_FACTOR: u32 = 3;
 
@@ -70,6 +83,7 @@ pub(super) struct SendQueue {
     casts_len: usize,
     cast_bytes: usize,
     forced_bytes: usize,
+    exit_bytes: usize,
     request_bytes: usize,
     reply_bytes: usize,
     /// The longest timeout that a queued request or reply has missed since the queue was last empty.
@@ -95,6 +109,8 @@ pub(super) struct Position {
 pub(super) struct Entry {
     pub(super) options: SendOptions,
     pub(super) envelope: Bytes,
+    /// The rest of the envelope, if an earlier entry ends with the same bytes.
+    pub(super) shared_end: Bytes,
     pub(super) since: Instant,
 }
 
@@ -104,6 +120,8 @@ struct Sender {
     len: usize,
     request_bytes: usize,
     rank: Option<Rank>,
+    /// The end of the sender's latest report of an exit.
+    exit_reason: Bytes,
 }
 
 /// Orders the senders that wait for a lane.
@@ -134,19 +152,46 @@ impl Position {
     }
 }
 
+impl Sender {
+    /// Lets the report of an exit share its end with the report before it, if both have the same reason.
+    fn share_reason(&mut self, entry: &mut Entry) {
+        if entry.envelope.len() <= 2 * EXIT_HEAD_BYTES {
+            return;
+        }
+
+        match entry.envelope.strip_suffix(&*self.exit_reason) {
+            Some(head) if head.len() <= 2 * EXIT_HEAD_BYTES => {
+                entry.envelope = Bytes::copy_from_slice(head);
+                entry.shared_end = self.exit_reason.clone();
+            }
+            Some(_) | None => self.exit_reason = entry.envelope.slice(EXIT_HEAD_BYTES..),
+        }
+    }
+}
+
 impl Entry {
+    pub(super) fn new(options: SendOptions, envelope: Bytes) -> Self {
+        Self { options, envelope, shared_end: Bytes::new(), since: Instant::now() }
+    }
+
     /// How long a request or a reply had left when it was queued.
     fn time_limit(&self) -> Option<Duration> {
         match self.options.class {
             Class::Request { timeout, .. } => Some(timeout.duration()),
             Class::Reply { deadline, .. } => Some(deadline.saturating_duration_since(self.since)),
-            Class::Cast | Class::Forced | Class::Batch { .. } => None,
+            Class::Cast | Class::Forced | Class::Exit | Class::Batch { .. } => None,
         }
     }
 
     /// The bytes that count against the limit of the entry's class.
     fn weight(&self) -> usize {
-        let overhead = if self.options.class.waits() { REQUEST_OVERHEAD_BYTES } else { 0 };
+        let overhead = match self.options.class {
+            Class::Cast | Class::Forced => 0,
+            Class::Exit => EXIT_OVERHEAD_BYTES,
+            Class::Request { .. } | Class::Reply { .. } | Class::Batch { .. } => {
+                REQUEST_OVERHEAD_BYTES
+            }
+        };
         self.envelope.len() + overhead
     }
 }
@@ -162,6 +207,7 @@ impl SendQueue {
             Class::Forced => {
                 self.is_empty() || self.forced_bytes + entry.weight() <= FORCED_BYTES_MAX
             }
+            Class::Exit => self.exit_bytes < EXIT_BYTES_MAX,
             Class::Reply { .. } => self.reply_bytes + entry.weight() <= REPLY_BYTES_MAX,
             Class::Request { .. } | Class::Batch { .. } => {
                 let own_bytes = match self.senders.get(&entry.options.sender.0) {
@@ -173,7 +219,7 @@ impl SendQueue {
         }
     }
 
-    pub(super) fn push(&mut self, entry: Entry) {
+    pub(super) fn push(&mut self, mut entry: Entry) {
         self.pushed += 1;
         let position = Position { sender: entry.options.sender.0, number: self.pushed };
         let sender = self.senders.entry(position.sender).or_default();
@@ -185,6 +231,10 @@ impl SendQueue {
                 self.cast_bytes += entry.weight();
             }
             Class::Forced => self.forced_bytes += entry.weight(),
+            Class::Exit => {
+                sender.share_reason(&mut entry);
+                self.exit_bytes += entry.weight();
+            }
             Class::Reply { call, .. } => {
                 self.reply_bytes += entry.weight();
                 self.replies.insert(call, position);
@@ -212,6 +262,7 @@ impl SendQueue {
                 self.cast_bytes -= entry.weight();
             }
             Class::Forced => self.forced_bytes -= entry.weight(),
+            Class::Exit => self.exit_bytes -= entry.weight(),
             Class::Reply { call, .. } => {
                 self.reply_bytes -= entry.weight();
                 self.replies.remove(&call);
@@ -245,7 +296,7 @@ impl SendQueue {
     pub(super) fn wait_for_lane(&mut self, lane: u8, key: LaneKey) {
         let Some(position) = self.first_of(key) else { return };
         let Some(entry) = self.entry(position) else { return };
-        let weight = entry.weight() as u64;
+        let weight = (entry.weight() + entry.shared_end.len()) as u64;
         let served = self.served.get(&lane).copied().unwrap_or(0);
         let rank = Rank { lane, due: served + weight, number: position.number };
 

@@ -225,11 +225,22 @@ impl Outgoing {
 
     /// Returns `true` once when there is room again after a request was refused.
     pub(crate) fn unblock_requests(&mut self) -> bool {
-        !self.is_full_for_requests() && std::mem::take(&mut self.has_refused_request)
+        let is_due = self.can_unblock_requests();
+        if is_due {
+            self.has_refused_request = false;
+        }
+        is_due
+    }
+
+    /// Whether a request was refused, and there is room again.
+    pub(crate) fn can_unblock_requests(&self) -> bool {
+        self.has_refused_request && !self.is_full_for_requests()
     }
 
     fn is_full_for_requests(&self) -> bool {
-        self.request_bytes >= REQUEST_BYTES_SOFT || self.bytes >= BULK_BYTES_SOFT
+        self.request_bytes >= REQUEST_BYTES_SOFT
+            || self.bytes >= BULK_BYTES_SOFT
+            || self.unconfirmed.len() >= UNCONFIRMED_SOFT
     }
 
     /// How many keys are remembered as refused.

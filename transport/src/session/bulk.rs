@@ -175,8 +175,8 @@ impl Bulk {
         !self.outgoing.lock().has_work()
     }
 
-    /// Handles the peer's confirmation of a message. Returns `false` if no such message is unconfirmed.
-    pub(super) fn on_delivered(&self, message: u32) -> bool {
+    /// Handles the peer's confirmation of a message. Returns `false` if no such message is unconfirmed. `lane` is the bulk lane.
+    pub(super) fn on_delivered(&self, message: u32, lane: &Lane) -> bool {
         let mut outgoing = self.outgoing.lock();
         let was_full = outgoing.is_full();
         let is_known = outgoing.on_delivered(message);
@@ -184,6 +184,9 @@ impl Bulk {
 
         if was_full && !outgoing.is_full() {
             self.room.notify_waiters();
+        }
+        if outgoing.can_unblock_requests() {
+            lane.wake_writer();
         }
         is_known
     }

@@ -6,7 +6,7 @@ const LANE: u8 = 1;
 
 fn request(sender: u64, call: u64, bytes: usize) -> Entry {
     let options = SendOptions::request(LaneKey(sender), CallRef(call), Timeout { millis: 4000 });
-    Entry { options, envelope: vec![0; bytes].into(), since: Instant::now() }
+    Entry::new(options, vec![0; bytes].into())
 }
 
 fn push_waiting(queue: &mut SendQueue, entry: Entry) {
@@ -106,4 +106,33 @@ fn signals_have_room_behind_a_long_cast() {
         queue.push(entry(class, bytes));
         assert!(!queue.has_room_for(&entry(class, 1)));
     }
+}
+
+fn exit_report(envelope: Bytes) -> Entry {
+    Entry::new(SendOptions { class: Class::Exit, ..request(1, 1, 0).options }, envelope)
+}
+
+#[test]
+fn the_reports_of_one_exit_share_its_reason() {
+    let envelope = |watcher: usize| {
+        let reason = if watcher < 60 { 1 } else { 2 };
+        [vec![0; 1 + watcher % 30], vec![reason; 4000]].concat()
+    };
+    let mut queue = SendQueue::default();
+    (0..100).for_each(|watcher| queue.push(exit_report(envelope(watcher).into())));
+
+    assert!(queue.exit_bytes < 2 * 4100 + 100 * (EXIT_OVERHEAD_BYTES + 2 * EXIT_HEAD_BYTES));
+    let queued = queue.entries.values().map(|entry| [&*entry.envelope, &entry.shared_end].concat());
+    assert!(queued.eq((0..100).map(envelope)));
+}
+
+#[test]
+fn the_reports_of_exits_have_a_limit() {
+    let reasons = [1, 2].map(|byte| Bytes::from(vec![byte; EXIT_BYTES_MAX / 1024]));
+    let mut queue = SendQueue::default();
+    for reason in reasons.iter().cycle().take(1024) {
+        assert!(queue.has_room_for(&exit_report(reason.clone())));
+        queue.push(exit_report(reason.clone()));
+    }
+    assert!(!queue.has_room_for(&exit_report(Bytes::new())));
 }

@@ -30,6 +30,53 @@ impl Recorder {
     }
 }
 
+/// Never answers, and fails with a long error.
+#[derive(Debug)]
+struct Feed(Vec<Reply<()>>);
+
+#[actor(name = "sessions.feed")]
+impl Feed {
+    fn init() -> Self {
+        Self(Vec::new())
+    }
+
+    #[call]
+    fn wait(&mut self, reply: Reply<()>) {
+        self.0.push(reply);
+    }
+
+    #[cast]
+    fn fail(&self, cx: &mut Cx<Self>) {
+        cx.stop(long_reason());
+    }
+}
+
+fn long_reason() -> ExitReason {
+    ExitReason::custom("k".repeat(4000), "m".repeat(4000))
+}
+
+/// Sequence: the copies of the reason for the monitors, and those for the callers, would each overflow a lane.
+#[test]
+fn the_exit_of_a_much_watched_actor_ends_no_session() {
+    const WATCHERS: usize = 9000;
+    simulate(async |world| {
+        let [a, b] = mesh(&world, ["a", "b"], |node| node.spawnable::<Feed>()).await;
+        let feed = a.on(b.name()).spawn::<Feed>(()).await.unwrap();
+        let downs: Vec<_> = (0..WATCHERS).map(|_| a.monitor(&feed)).collect();
+        let calls: Vec<_> = (0..WATCHERS).map(|_| feed.wait().timeout(secs(3600)).send()).collect();
+        sleep(secs(1)).await;
+        feed.fail().unwrap();
+
+        let reason = long_reason();
+        for down in downs {
+            assert!(down.await.reason == reason);
+        }
+        for call in calls {
+            assert!(call.await == Err(CallError::Down(reason.clone())));
+        }
+    });
+}
+
 /// Injects a fault while casts and a call are in flight, and checks that the program notices nothing.
 async fn assert_unnoticed(from: &Node, to: &Node, fault: impl Fn()) {
     let mut events = from.node_events();
