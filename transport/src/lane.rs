@@ -18,7 +18,7 @@ use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};
-use crate::proto::unconfirmed::UnconfirmedCasts;
+use crate::proto::unconfirmed::{UnconfirmedCasts, is_delivered};
 use crate::traffic::Meter;
 use crate::wire::FrameKind;
 
@@ -85,21 +85,16 @@ struct Buffer {
     background_senders: Vec<LaneKey>,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
-    replies: Replies,
+    /// The sequence number of the last frame with an owed envelope, until that frame is acknowledged.
+    last_owed_frame: Option<u32>,
+    /// The number of frames that the peer has acknowledged, modulo 2^32.
+    acknowledged: u32,
     /// The sequence number of the open frame, or of the next frame if none is open.
     seq: u32,
     is_writer_idle: bool,
     /// Whether envelopes are refused with `Idle`, because the session is being closed as idle.
     is_frozen: bool,
     phase: Phase,
-}
-
-/// Where a lane has replies.
-#[derive(Debug, Default)]
-struct Replies {
-    in_buffer: bool,
-    /// In the batch that the writer has taken last.
-    in_batch: bool,
 }
 
 /// Summarizes who sent the buffered envelopes.
@@ -189,7 +184,6 @@ impl Lane {
         }
         if envelope.is_request() {
             buffer.admit_request(envelope.len())?;
-            buffer.replies.in_buffer |= envelope.is_reply();
         } else if envelope.is_background() {
             buffer.admit_background(sender, envelope.len())?;
         } else {
@@ -207,6 +201,9 @@ impl Lane {
         frame::put_envelope(envelope, &mut buffer.bytes);
         buffer.senders.add(sender);
         buffer.casts.add(envelope.is_cast());
+        if envelope.is_owed() {
+            buffer.last_owed_frame = Some(buffer.seq);
+        }
 
         if buffer.bytes.len() - start >= FRAME_BYTES_FULL {
             buffer.end_frame();
@@ -339,7 +336,6 @@ impl Lane {
             buffer.end_frame();
             std::mem::swap(&mut buffer.bytes, batch);
             buffer.in_flight = batch.len();
-            buffer.replies.in_batch = std::mem::take(&mut buffer.replies.in_buffer);
             buffer.background_bytes = 0;
             buffer.background_senders.clear();
             let was_full = std::mem::take(&mut buffer.request_bytes) >= LANE_BYTES_SOFT;
@@ -368,7 +364,15 @@ impl Lane {
 
     /// Records that the peer has delivered this many frames, modulo 2^32.
     pub(crate) fn acknowledge(&self, frames: u32) {
-        self.buffer.lock().casts.acknowledge(frames);
+        let mut buffer = self.buffer.lock();
+        buffer.acknowledged = frames;
+        buffer.casts.acknowledge(frames);
+        buffer.last_owed_frame.take_if(|seq| is_delivered(*seq, frames));
+    }
+
+    /// The number of frames that the peer has acknowledged, modulo 2^32.
+    pub(crate) fn acknowledged_frames(&self) -> u32 {
+        self.buffer.lock().acknowledged
     }
 
     /// The number of accepted casts that the peer has not acknowledged.
@@ -376,9 +380,9 @@ impl Lane {
         self.buffer.lock().casts.count()
     }
 
-    pub(crate) fn has_unwritten_replies(&self) -> bool {
-        let buffer = self.buffer.lock();
-        buffer.replies.in_buffer || (buffer.replies.in_batch && buffer.in_flight > 0)
+    /// Whether the peer has yet to acknowledge an [owed](Envelope::is_owed) envelope.
+    pub(crate) fn has_owed(&self) -> bool {
+        self.buffer.lock().last_owed_frame.is_some()
     }
 
     /// The bytes that are not written yet.

@@ -37,8 +37,8 @@ pub struct Envelope {
     is_cast: bool,
     /// See [`Envelope::is_request`].
     is_request: bool,
-    /// See [`Envelope::is_reply`].
-    is_reply: bool,
+    /// See [`Envelope::is_owed`].
+    is_owed: bool,
     /// See [`Envelope::is_background`].
     is_background: bool,
     /// Whether it has a value that only some peers can read: see `wire::by_name`.
@@ -105,18 +105,19 @@ impl Envelope {
         self.is_request = is_request;
     }
 
-    /// Whether this is a reply or a batch of a streamed reply: see
-    /// [`Outlet::holds_replies`](crate::Outlet::holds_replies). Every reply is also a [request](Self::is_request).
+    /// Whether a shutdown waits for its delivery: see [`Outlet::backlog`](crate::Outlet::backlog).
     #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub const fn is_reply(&self) -> bool {
-        self.is_reply
+    pub const fn is_owed(&self) -> bool {
+        self.is_owed
     }
 
+    /// Marks this as owed, until it is cleared.
+    #[doc(hidden)]
     #[inline]
-    pub(crate) const fn set_reply(&mut self, is_reply: bool) {
-        self.is_reply = is_reply;
+    pub const fn set_owed(&mut self, is_owed: bool) {
+        self.is_owed = is_owed;
     }
 
     /// Whether this is replication traffic that its sender repeats if it is refused. It must not take the room of casts.
@@ -220,7 +221,7 @@ impl Envelope {
         self.copied.clear();
         self.is_cast = false;
         self.is_request = false;
-        self.is_reply = false;
+        self.is_owed = false;
         self.is_background = false;
         self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {

@@ -103,6 +103,22 @@ impl Signal {
         matches!(self, Self::Exit { linked: true, .. } | Self::Down { .. })
     }
 
+    /// Whether the signal only creates or removes a link or a monitor, so that the end of its session makes it pointless.
+    pub(crate) const fn only_changes_bond(&self) -> bool {
+        match self {
+            Self::Link { .. }
+            | Self::Unlink { .. }
+            | Self::UnlinkAck { .. }
+            | Self::Monitor { .. }
+            | Self::Demonitor { .. } => true,
+            Self::Exit { .. }
+            | Self::Stop { .. }
+            | Self::Drain(_)
+            | Self::Kill
+            | Self::Down { .. } => false,
+        }
+    }
+
     /// Whether this signal supersedes an earlier one to the same actor, because both create or remove the receiver's
     /// half of the same link.
     pub(crate) fn replaces(&self, earlier: &Self) -> bool {

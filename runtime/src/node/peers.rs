@@ -179,6 +179,15 @@ impl Node {
         nodes.filter_map(|node| self.connected_peer(&node)).collect()
     }
 
+    /// Returns the peers that have casts of the program waiting for a session, in the order of their names.
+    #[expect(clippy::disallowed_methods, reason = "only a shutdown calls it")]
+    pub(crate) fn dialled_peers(&self) -> Vec<Arc<Peer>> {
+        let mut peers: Vec<_> = self.0.peers.iter().map(|peer| Arc::clone(&peer)).collect();
+        peers.retain(|peer| peer.has_casts_without_session());
+        peers.sort_by(|one, other| one.instance().cmp(other.instance()));
+        peers
+    }
+
     /// Drops the extensions, the actions of timers and the transport, which refer back to the node.
     pub(crate) fn drop_extensions_and_carrier(&self) {
         let mut extensions = Vec::new();

@@ -21,11 +21,15 @@ pub(crate) use traffic::Traffic;
 
 use crate::call::CALL_TIMEOUT_DEFAULT;
 
+/// What a delivery leaves of the time before the deadline: a second to close the sessions, and one to save files.
+const ENDING_TIME: Duration = Duration::from_secs(2);
+
 /// The limits of a node's shutdown. No input makes any of them later.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Schedule {
     deadline: Option<Deadline>,
     drain: Option<Drain>,
+    delivering_since: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +50,8 @@ pub(crate) enum Input {
     Limited(Duration),
     /// The node has begun to shut down, and may drain for this time.
     Begun(Duration),
+    /// The program's actors have stopped, and the node begins to wait for the delivery of what they have sent.
+    Delivering,
 }
 
 impl Schedule {
@@ -59,6 +65,7 @@ impl Schedule {
                 deadline.reserve_at = deadline.reserve_at.min(reserve_at);
             }
             Input::Begun(time) => _ = self.drain.get_or_insert(Drain { began: now, time }),
+            Input::Delivering => _ = self.delivering_since.get_or_insert(now),
         }
     }
 
@@ -89,6 +96,13 @@ impl Schedule {
     pub(crate) fn end_of_handlers(&self) -> Option<Duration> {
         let end_of_work = self.end_of_work()?;
         Some(end_of_work + self.deadline()?.saturating_sub(end_of_work) / 2)
+    }
+
+    /// When the node stops waiting for slow peers. If time is short, they still get half of it, and all that precedes the reserve.
+    pub(crate) fn end_of_delivery(&self) -> Option<Duration> {
+        let Deadline { at, reserve_at } = self.deadline?;
+        let time_left = at.saturating_sub(self.delivering_since?);
+        Some(reserve_at.max(at - ENDING_TIME.min(time_left / 2)))
     }
 
     /// When the node refuses calls at the latest, so that the last one that it accepts has the time of a whole call.

@@ -47,6 +47,9 @@ impl Peer {
         if *reason == DownReason::Idle && self.redial_if_needed(node) {
             return;
         }
+        if node.is_leaving() {
+            self.log_undelivered(node);
+        }
 
         let epoch = self.change_route(|route| {
             // Unlike the requests that were sent, these are safe to retry.

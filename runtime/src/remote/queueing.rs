@@ -130,6 +130,13 @@ impl Peer {
         self.route.read(|route| route.queue.find(call).is_some())
     }
 
+    /// Whether casts of the program wait for a session to be established.
+    pub(crate) fn has_casts_without_session(&self) -> bool {
+        self.route.read(|route| {
+            route.session().is_none() && route.queue.options().any(|options| options.is_cast)
+        })
+    }
+
     /// The number of queued envelopes.
     pub(crate) fn queued(&self) -> usize {
         self.route.read(|route| route.queue.len())

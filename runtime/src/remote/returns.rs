@@ -12,7 +12,7 @@
 //! a node share the flushes of a peer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,8 @@ pub(crate) struct Flushes {
     completed: AtomicU64,
     /// The flush that covers the latest cast.
     needed: AtomicU64,
+    /// Whether this node's shutdown has stopped waiting for the peer.
+    is_given_up: AtomicBool,
     one_at_a_time: tokio::sync::Mutex<()>,
     /// Senders hold this lock while they send.
     accepts: RwLock<Accepts>,
@@ -83,7 +85,7 @@ impl Receipt {
     }
 
     /// Covers everything that is in the peer's lanes, including requests.
-    fn for_next_flush(peer: Arc<Peer>) -> Self {
+    pub(super) fn for_next_flush(peer: Arc<Peer>) -> Self {
         Self { flush: peer.flushes.begun.load(Ordering::SeqCst) + 1, peer }
     }
 
@@ -131,6 +133,14 @@ impl Receipt {
 }
 
 impl Flushes {
+    pub(super) fn give_up(&self) {
+        self.is_given_up.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.is_given_up.load(Ordering::Relaxed)
+    }
+
     /// The session is lost, so no cast that was sent over it will be returned.
     pub(crate) fn on_session_lost(&self) {
         let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;

@@ -11,6 +11,7 @@ use crate::locator::CAST_WAIT_MAX;
 use crate::node::Node;
 use crate::node::timers::saturating_add;
 use crate::proto::retry::RECHECK_INTERVAL;
+use crate::remote::carrier::LaneKey;
 use crate::remote::questions::STALL_TIMEOUT;
 use crate::remote::returns::Receipt;
 use crate::remote::wire::Header;
@@ -48,8 +49,8 @@ impl Node {
         }
     }
 
-    /// Waits until all casts are in mailboxes, or their delivery has stopped making progress. Does not wait for casts to an
-    /// address that no node can host.
+    /// Waits until all casts are in mailboxes and the peers have what they are owed, or the delivery has stopped making progress.
+    /// Does not wait for casts to an address that no node can host.
     ///
     /// A delivery has not stalled while its receiver is in `init`, or while the drain has time left.
     pub(crate) async fn flush_deliverable(&self) {
@@ -82,7 +83,7 @@ impl Node {
 
             let wait_end = Instant::now() + time_left.min(STALL_TIMEOUT);
             let was_empty = queued() == 0;
-            self.flush_peers().await;
+            self.deliver_to_peers().await;
             match queued() {
                 0 if was_empty && self.are_peers_flushed() => return,
                 left if left < fewest => {
@@ -152,12 +153,16 @@ impl Node {
     fn count_deliverable(&self) -> usize {
         let routers = self.find_extension::<Routing>().map(|routing| routing.casting_routers());
         let casts: usize = routers.iter().flatten().map(|router| router.deliverable()).sum();
-        casts + self.routing_peers().iter().map(|peer| peer.queued()).sum::<usize>()
+        casts + self.responsive_peers().iter().map(|peer| peer.queued()).sum::<usize>()
     }
 
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.
     pub(crate) async fn say_farewell_to_routers(&self) {
-        self.ask_all(self.routing_peers(), |call| Header::Farewell { call }).await;
+        let farewell = |call| Header::Farewell { call };
+        for peer in self.routing_peers().iter().filter(|peer| peer.flushes.is_given_up()) {
+            drop(peer.ask(self, LaneKey::RETURNS, farewell));
+        }
+        self.ask_all(self.responsive_peers(), farewell).await;
     }
 
     /// Turns the casts that are still queued into dead letters, and refuses to queue more. Fails the requests that still wait
@@ -175,6 +180,6 @@ impl Node {
     }
 
     fn are_peers_flushed(&self) -> bool {
-        self.routing_peers().into_iter().all(|peer| Receipt::for_all(peer).is_confirmed())
+        self.responsive_peers().into_iter().all(|peer| Receipt::for_all(peer).is_confirmed())
     }
 }

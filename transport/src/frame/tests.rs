@@ -126,8 +126,8 @@ async fn announced_length_alone_costs_no_memory() {
 #[tokio::test(start_paused = true)]
 async fn malformed_headers_are_refused() {
     let mut unknown = frame(0, FrameKind::Envelopes, b"");
-    unknown[8] = 9;
-    assert_eq!(cut(&unknown, 64).await, Err(FrameError::UnknownKind(9)));
+    unknown[8] = 99;
+    assert_eq!(cut(&unknown, 64).await, Err(FrameError::UnknownKind(99)));
     assert_eq!(cut(&[4, 0, 0, 0, 0], 64).await, Err(FrameError::TooShort(4)));
 }
 

@@ -92,8 +92,10 @@ pub struct Outgoing {
     unconfirmed: OrdMap<u32, Sent>,
     /// The casts that are not confirmed, whether or not they are sent.
     casts: u64,
-    /// The same for replies.
-    replies: u64,
+    /// The same for owed messages.
+    owed: u64,
+    /// See [`Outgoing::steps`].
+    steps: u64,
     next_message: u32,
     /// The keys of messages that are partly sent.
     open: OrdSet<u64>,
@@ -131,7 +133,7 @@ struct Message {
 struct Sent {
     key: u64,
     is_cast: bool,
-    is_reply: bool,
+    is_owed: bool,
 }
 
 /// The next piece to send: a head, and a part of a message behind it.
@@ -266,9 +268,19 @@ impl Outgoing {
         self.casts
     }
 
-    /// Whether any of the pushed replies is not confirmed.
-    pub(crate) fn has_unconfirmed_replies(&self) -> bool {
-        self.replies > 0
+    /// Whether any of the pushed [owed](Envelope::is_owed) messages is not confirmed.
+    pub(crate) fn has_owed(&self) -> bool {
+        self.owed > 0
+    }
+
+    /// Counts the signs of progress: pieces that were taken, confirmations, and the peer's reports of fragments.
+    pub(crate) fn steps(&self) -> u64 {
+        self.steps
+    }
+
+    /// Handles the peer's report that fragments have arrived.
+    pub(crate) fn on_receiving(&mut self) {
+        self.steps += 1;
     }
 
     /// Appends a message to the stream of its key, and creates the stream if necessary. `after` says what the receiver
@@ -279,7 +291,7 @@ impl Outgoing {
         self.next_message = number.wrapping_add(1);
         self.bytes += bytes.len();
         self.casts += u64::from(bytes.is_cast());
-        self.replies += u64::from(bytes.is_reply());
+        self.owed += u64::from(bytes.is_owed());
         self.request_bytes += weight_as_request(&bytes);
         let stream = self.streams.entry(key).or_default();
         if stream.messages.is_empty() {
@@ -328,11 +340,12 @@ impl Outgoing {
     /// Handles the confirmation of a message. Returns `false` if no such message is unconfirmed.
     #[must_use]
     pub fn on_delivered(&mut self, number: u32) -> bool {
-        let Some(Sent { key, is_cast, is_reply }) = self.unconfirmed.remove(&number) else {
+        let Some(Sent { key, is_cast, is_owed }) = self.unconfirmed.remove(&number) else {
             return false;
         };
         self.casts -= u64::from(is_cast);
-        self.replies -= u64::from(is_reply);
+        self.owed -= u64::from(is_owed);
+        self.steps += 1;
         if let Some(stream) = self.streams.get_mut(&key) {
             stream.unconfirmed -= 1;
             if stream.unconfirmed == 0 && stream.messages.is_empty() {
@@ -368,6 +381,7 @@ impl Outgoing {
         };
         let piece = Piece { head, message: Arc::clone(&first.bytes), range };
         self.bytes -= piece.range.len();
+        self.steps += 1;
         if piece.range.end < total {
             stream.sent = piece.range.end;
             if begins {
@@ -380,7 +394,7 @@ impl Outgoing {
             self.open.remove(&key);
             self.open_bytes -= total;
         }
-        let sent = Sent { key, is_cast: first.bytes.is_cast(), is_reply: first.bytes.is_reply() };
+        let sent = Sent { key, is_cast: first.bytes.is_cast(), is_owed: first.bytes.is_owed() };
         self.unconfirmed.insert(first.number, sent);
         self.request_bytes -= weight_as_request(&first.bytes);
         stream.unconfirmed += 1;

@@ -44,8 +44,7 @@ impl UnconfirmedCasts {
 
     /// Records that the peer has delivered this many frames, modulo 2^32. An outdated acknowledgement has no effect.
     pub(crate) fn acknowledge(&mut self, frames: u32) {
-        let is_delivered = |seq: u32| frames.wrapping_sub(seq).cast_signed() > 0;
-        while self.frames.front().is_some_and(|(seq, _)| is_delivered(*seq)) {
+        while self.frames.front().is_some_and(|(seq, _)| is_delivered(*seq, frames)) {
             self.frames.pop_front();
         }
     }
@@ -53,6 +52,11 @@ impl UnconfirmedCasts {
     pub(crate) fn count(&self) -> u64 {
         self.open + self.frames.iter().map(|(_, casts)| casts).sum::<u64>()
     }
+}
+
+/// Whether the acknowledgement of this many `frames` covers the frame with this sequence number. Both wrap around.
+pub(crate) const fn is_delivered(seq: u32, frames: u32) -> bool {
+    frames.wrapping_sub(seq).cast_signed() > 0
 }
 
 #[cfg(test)]

@@ -161,8 +161,17 @@ impl Bulk {
         self.outgoing.lock().unconfirmed_casts()
     }
 
-    pub(super) fn has_unconfirmed_replies(&self) -> bool {
-        self.outgoing.lock().has_unconfirmed_replies()
+    pub(super) fn has_owed(&self) -> bool {
+        self.outgoing.lock().has_owed()
+    }
+
+    /// See [`Outgoing::steps`].
+    pub(super) fn steps(&self) -> u64 {
+        self.outgoing.lock().steps()
+    }
+
+    pub(super) fn on_receiving(&self) {
+        self.outgoing.lock().on_receiving();
     }
 
     /// The number of bytes that the writer has not taken yet.

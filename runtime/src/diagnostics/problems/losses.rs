@@ -33,8 +33,8 @@ pub(crate) enum Loss {
     /// A session ended before the peer had acknowledged a cast. Unlike the other kinds, the cast may have been handled.
     ///
     /// The count is an upper bound: casts are acknowledged with each heartbeat, so it may include those of the last second
-    /// or two. A disconnect or shutdown acknowledges all, unless the close fails or takes over a second. A broadcast counts
-    /// once for each node.
+    /// or two. A shutdown waits for the acknowledgements, and a disconnect gives them a second. A broadcast counts once
+    /// for each node.
     Unconfirmed,
     /// A cast to a key or a cluster name could not be delivered.
     DeadLetter,

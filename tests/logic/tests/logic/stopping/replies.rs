@@ -1,4 +1,4 @@
-//! A drain delivers the replies that its actors have given, and waits for no other peer.
+//! A stop delivers the replies that its actors have given, and waits for no other peer.
 
 use std::time::Duration;
 
@@ -64,11 +64,10 @@ fn a_drain_delivers_long_replies() {
 }
 
 #[test]
-fn long_replies_get_no_more_than_the_drain_time() {
+fn long_replies_outlast_the_drain_time() {
     for drain_time in [secs(0), secs(1)] {
         World::seeds(1).run(async |world| {
-            let (took, answered) = stop_during_replies(&world, drain_time).await;
-            assert!(answered < 4 && took < drain_time + secs(3), "{answered} in {took:?}");
+            assert_eq!(stop_during_replies(&world, drain_time).await.1, 4);
             Ok(())
         });
     }
@@ -80,6 +79,8 @@ fn a_silent_peer_that_has_its_replies_does_not_prolong_a_drain() {
         let (server, archive) = slow_pair(&world, secs(60)).await;
         archive.fetch(LONG_BYTES).await?;
         archive.fetch(1).await?;
+        // The next heartbeat acknowledges the replies.
+        sleep(secs(2)).await;
 
         world.pause(&world.nodes()[0]);
         let took = time_of(server.shutdown()).await;
