@@ -17,14 +17,15 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::task::JoinSet;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::notebooks::{self, Notebook};
+use crate::notebooks::{self, Entries, Notebook};
 use crate::replica;
 
 const KIND: &str = "notebooks";
 
-pub(crate) async fn serve(declared: Keyed<Notebook>) -> Result<(), Failure> {
+pub(crate) async fn serve() -> Result<(), Failure> {
     tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_writer(std::io::stderr).init();
     let node = trio::start().await?;
+    let declared = Keyed::<Notebook>::residents().checkpoints::<Entries>();
     Supervisor::one_for_one().child(declared.into_child(KIND)).start(&node).await?;
     let kind = node.keyed::<Notebook>(KIND);
     let mut writers = JoinSet::new();

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings::keyed::Kind;
+use starlings::keyed::{CheckpointError, Kind};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_tests::trio::Failure;
@@ -25,16 +25,10 @@ impl Notebook {
         Ok(Self(cx.handed_on_or_default()?))
     }
 
-    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        if !crate::HAS_CHECKPOINTS {
-            let _ = cx.hand_on(&self.0);
-        }
-    }
-
     #[call]
-    async fn enter(&mut self, number: u64, cx: &mut Cx<Self>) -> Result<(), String> {
+    async fn enter(&mut self, number: u64, cx: &mut Cx<Self>) -> Result<(), CheckpointError> {
         self.0.insert(number);
-        crate::record(&self.0, cx).await.map_err(|error| error.to_string())
+        cx.checkpoint(&self.0)?.confirmed().await
     }
 
     #[call]

@@ -31,7 +31,7 @@ pub(crate) async fn open(node: &Node, number: u64) -> Result<(), Failure> {
     let cache = node.open_cache(NAME).await?;
 
     // The replica is still empty, so it accepts a low version, which the other replicas must then rank below theirs.
-    if crate::put_versioned(&cache, "first", u64::from(u32::MAX) - number, number)? {
+    if cache.put_versioned("first", u64::from(u32::MAX) - number, &number)? {
         println!("claimed {number}");
     }
 
@@ -61,7 +61,7 @@ async fn change(cache: &Cache, number: u64) -> Result<(), Failure> {
 
     let page = Page { number, padding: "x".repeat(PAGE_BYTES) };
     cache.put(&format!("page {}", number % PAGES), &page)?;
-    if crate::put_versioned(cache, "highest", number, number)? {
+    if cache.put_versioned("highest", number, &number)? {
         println!("versioned {number}");
     }
 

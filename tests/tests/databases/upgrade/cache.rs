@@ -1,5 +1,4 @@
-//! A cluster of the previous release with a cache is upgraded under load, and rolled back. All nodes but those of
-//! 0.1.6 also make versioned writes.
+//! A cluster of the previous release with a cache is upgraded under load, and rolled back.
 
 use std::collections::BTreeSet;
 

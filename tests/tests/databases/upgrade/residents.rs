@@ -1,5 +1,4 @@
-//! A cluster of the previous release with running residents is upgraded under load to a build whose kind declares
-//! checkpoints, rolled back, and upgraded again. Only the nodes of 0.1.6 lack checkpoints.
+//! A cluster of the previous release with running residents is upgraded under load, rolled back, and upgraded again.
 
 use std::collections::BTreeSet;
 
@@ -108,11 +107,10 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn residents_keep_their_state_through_an_upgrade_to_checkpoints_and_back() {
+async fn residents_keep_their_state_through_an_upgrade_and_a_rollback() {
     let previous = previous();
     let mut cluster = Cluster::new(&previous).await;
 
-    // A state that the previous release has handed on must have become a checkpoint.
     cluster.roll(CURRENT).await;
     cluster.kill().await;
     cluster.roll(&previous).await;

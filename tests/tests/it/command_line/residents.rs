@@ -107,7 +107,7 @@ async fn a_running_keyed_actor_is_reached_on_a_node_of_any_release() {
     assert_eq!(answer("call counters/k1 get").await["value"], 1);
     assert_eq!(answer("info counters/k").await["error"]["kind"], "NoProc");
 
-    // Both errors name the cause: the node is too old, or the counters have nowhere to go.
+    // The counters have nowhere to go.
     let error = answer("evacuate").await["error"].take();
-    assert!(error["kind"] == "NotUpgraded" || error["kind"] == "Unavailable", "{error}");
+    assert_eq!(error["kind"], "Unavailable", "{error}");
 }
