@@ -8,9 +8,10 @@ use std::task::{Context, Waker};
 use starlings::discovery::{
     BoxFuture, DiscoveredNode, DiscoveryError, DiscoveryStrategy, Hosts, LocalNode,
 };
+use starlings::nodes::ConnectError;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings_fixtures::{log_to, paused};
+use starlings_fixtures::{assert_fails, log_to, paused};
 use tokio::sync::Notify;
 
 /// Polls `ready` at the moment when the node logs that it has found a peer, as another thread might.
@@ -75,4 +76,10 @@ async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
     b.ready().await;
     assert_eq!(*probe.answers.lock().unwrap(), [false]);
     assert_eq!(b.nodes(), [a.name().clone()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_to_a_malformed_name_is_refused() {
+    let node = paused::start(&MemoryNetwork::default(), "a").await;
+    assert_fails!(node.connect_to("no name").await, ConnectError::BadName(_));
 }

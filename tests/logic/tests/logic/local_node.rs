@@ -33,6 +33,11 @@ impl Gateway {
     async fn remove(&mut self, cx: &mut Cx<Self>) {
         cx.stop_child(&self.0).await;
     }
+
+    #[call]
+    async fn count(&mut self, cx: &mut Cx<Self>) -> usize {
+        cx.supervisor_of_children().which_children().await.unwrap().len()
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -56,7 +61,9 @@ async fn an_owner_controls_its_children() {
         device.ping().await.unwrap();
     }
 
+    assert_eq!(gateway.count().await, Ok(1));
     gateway.remove().await.unwrap();
+    assert_eq!(gateway.count().await, Ok(0));
     device.ping().await.unwrap_err();
     assert!(node.is_alive(gateway.any()));
 }

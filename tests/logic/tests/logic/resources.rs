@@ -42,4 +42,6 @@ async fn the_last_value_of_a_type_is_provided_whatever_the_order_of_registration
     let node = builder.provide(Factor(3)).start().await.unwrap();
     assert_eq!(node.spawn::<Scaler>(()).await.unwrap().factor().await, Ok(3));
     assert_eq!(node.on(node.name()).run(scale, 5).await, Ok(15));
+    assert_eq!(node.provided::<Factor>().unwrap().0, 3);
+    node.provided::<u8>().unwrap_err();
 }

@@ -1,5 +1,6 @@
 //! The runner: its settings, and its services in a simulated world.
 
+mod access;
 mod labels;
 mod manifests;
 mod settings;

@@ -209,3 +209,84 @@ fn a_long_chain_of_sources_keeps_its_root_cause_and_a_cycle_ends() {
     let error = Link { text: "outer".to_owned(), source: Some(Box::new(cycle)), is_cycle: false };
     assert_eq!(ExitReason::from(error), ExitReason::error("outer: again"));
 }
+
+#[derive(Debug)]
+struct Refused<'a>(&'a str);
+
+impl fmt::Display for Refused<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl Error for Refused<'_> {}
+
+/// Its errors borrow from its state, or are not `Send`.
+struct Lender(String);
+
+#[actor(crate = starlings_runtime)]
+impl Lender {
+    fn init() -> Self {
+        Self("refused".to_owned())
+    }
+
+    #[cast]
+    fn boxed(&self) -> Result<(), Box<dyn Error + '_>> {
+        Err(Box::new(Refused(&self.0)))
+    }
+
+    #[cast]
+    fn sendable(&self) -> Result<(), Box<dyn Error + Send + '_>> {
+        Err(Box::new(Refused(&self.0)))
+    }
+
+    #[cast]
+    fn unboxed(&mut self) -> Result<(), Refused<'_>> {
+        Err(Refused(&self.0))
+    }
+
+    #[cast]
+    fn text(&self) -> Result<(), &str> {
+        Err(&self.0)
+    }
+
+    #[cast]
+    fn counted(&self) -> Result<(), std::rc::Rc<str>> {
+        Err(self.0.as_str().into())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_may_borrow_from_the_actor_and_need_not_be_send() {
+    let node = node("a@h");
+    for message in [
+        LenderMessage::Boxed {},
+        LenderMessage::Sendable {},
+        LenderMessage::Unboxed {},
+        LenderMessage::Text {},
+        LenderMessage::Counted {},
+    ] {
+        let lender = node.spawn::<Lender>(()).await.unwrap();
+        let end = node.monitor(&lender);
+        lender.cast(message).unwrap();
+        assert_eq!(end.await.reason, ExitReason::error("refused"));
+    }
+}
+
+#[test]
+fn a_reason_is_printed_as_its_kind_and_its_message() {
+    for (reason, kind, message) in [
+        (ExitReason::Normal, "Normal", None),
+        (ExitReason::Shutdown, "Shutdown", None),
+        (ExitReason::Killed, "Killed", None),
+        (ExitReason::NoProc, "NoProc", None),
+        (ExitReason::NoConnection, "NoConnection", None),
+        (ExitReason::Panic("boom".to_owned()), "Panic", Some("boom")),
+        (ExitReason::error("lost"), "Error", Some("lost")),
+        (ExitReason::custom("Late", "too late"), "Late", Some("too late")),
+    ] {
+        let text = message.map_or_else(|| kind.to_owned(), |message| format!("{kind}: {message}"));
+        assert_eq!((reason.kind(), reason.message(), reason.to_string()), (kind, message, text));
+        assert_eq!(reason.is_normal(), kind == "Normal");
+    }
+}

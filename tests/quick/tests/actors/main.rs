@@ -48,6 +48,7 @@ mod named;
 mod node_events;
 mod order;
 mod overflow;
+mod own_names;
 mod own_thread;
 mod panics;
 mod peer_limits;

@@ -1,7 +1,7 @@
 //! Finding rows by the beginning of their keys.
 
 use starlings::prelude::*;
-use starlings::tables::TableKey;
+use starlings::tables::{TableKey, ToKey};
 use starlings_fixtures::{alone, assert_fails};
 
 async fn table_with<K: TableKey>(node: &Node, name: &str, keys: &[K]) -> Table<K, usize> {
@@ -62,4 +62,32 @@ async fn texts_are_found_by_their_start() {
     let by_parity = table.index("parity", |value| ["even", "odd"][value % 2].to_owned()).unwrap();
     by_parity.build().await.unwrap();
     assert_eq!(values(by_parity.starts_with("o").unwrap()), [1, 3]);
+}
+
+#[derive(Debug, PartialEq)]
+struct Shelf(u16);
+
+impl ToKey for Shelf {
+    fn append(&self, out: &mut Vec<u8>) {
+        self.0.append(out);
+    }
+}
+
+impl TableKey for Shelf {
+    fn kind() -> String {
+        u16::kind()
+    }
+
+    fn take(bytes: &mut &[u8]) -> Option<Self> {
+        u16::take(bytes).map(Self)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_type_of_the_program_can_be_a_prefix() {
+    let node = alone().await;
+    let keys = [(Shelf(1), 7_u8), (Shelf(2), 8), (Shelf(1), 9)];
+    let stock = table_with(&node, "stock", &keys).await.snapshot().unwrap();
+    let rows: Vec<_> = stock.prefix(&Shelf(1)).map(Result::unwrap).collect();
+    assert_eq!(rows, [((Shelf(1), 7), 0), ((Shelf(1), 9), 2)]);
 }
