@@ -18,6 +18,11 @@ jobs:
       options: --privileged
     steps:
       - uses: actions/checkout@v6
+        with:
+          # The samples of the last release come from the history.
+          fetch-depth: 0
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update -qq && apt-get install -y -qq python3-venv
       - run: rustup component add clippy rustfmt
       - run: .ci/run
