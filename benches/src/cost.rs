@@ -8,7 +8,7 @@ use crate::figure::Figure;
 /// The user and system CPU time of all threads of both processes, in seconds per million messages.
 pub const CPU: &str = "cpu_s_per_million";
 
-/// The TCP payload in both directions, in bytes per message.
+/// The TCP payload in both directions, in bytes per message. It includes the headers and tags of TLS records.
 pub const WIRE: &str = "wire_bytes";
 
 /// Counts costs from `start` to `stop`. Call both outside the timed section.
@@ -42,8 +42,9 @@ impl Meter {
         let figure = figure.beside(CPU, cpu_nanos as f64 / 1e3 / count as f64);
         let wire_bytes = self.wire_bytes.zip(wire_bytes(self.client));
         Ok(match wire_bytes {
+            // A subject that uses QUIC has no TCP socket.
+            None | Some((_, 0)) => figure,
             Some((before, after)) => figure.beside(WIRE, (after - before) as f64 / count as f64),
-            None => figure,
         })
     }
 }

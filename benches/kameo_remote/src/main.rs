@@ -1,4 +1,4 @@
-//! The two-node workloads for kameo's remote actors: `measure BENCH SUBJECT COUNT`, and `serve` for
+//! The two-node workloads for kameo's remote actors: `measure BENCH SUBJECT COUNT`, and `serve SUBJECT` for
 //! the other process.
 
 #[path = "../../src/child.rs"]
@@ -41,7 +41,7 @@ const BULK_SINK: &str = "bulk sink";
 const MEETING_MAX: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    own_program::main(serve, measure)
+    own_program::main(|_| serve(), measure)
 }
 
 #[derive(Actor, RemoteActor)]
@@ -86,6 +86,7 @@ async fn serve() -> child::Result<()> {
 async fn measure(task: Task) -> child::Result<Figure> {
     let Task {
         bench,
+        subject,
         count,
         address,
         server,
@@ -105,7 +106,7 @@ async fn measure(task: Task) -> child::Result<Figure> {
         "remote_call" => call(&node, &sink, server, 1, count).await,
         "remote_call_64" => call(&node, &sink, server, CALLERS, count).await,
         "latency_under_bulk" => latency(node, sink, server, count).await,
-        _ => Err(format!("{bench} is not measured for kameo_remote").into()),
+        _ => Err(format!("{bench} is not measured for {subject}").into()),
     }
 }
 

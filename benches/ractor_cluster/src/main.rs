@@ -1,5 +1,5 @@
-//! The two-node workloads for ractor_cluster: `measure BENCH SUBJECT COUNT`, and `serve` for the
-//! other process.
+//! The two-node workloads for ractor_cluster: `measure BENCH SUBJECT COUNT`, and `serve SUBJECT` for the
+//! other process. The subject is `ractor_cluster` or `ractor_cluster_tls`.
 
 #[path = "../../src/child.rs"]
 #[allow(dead_code, reason = "the other program uses the rest")]
@@ -13,6 +13,7 @@ mod figure;
 mod own_program;
 #[path = "../../src/subjects/starlings/hosted/sink.rs"]
 mod sink;
+mod tls;
 #[path = "../../src/under_bulk.rs"]
 mod under_bulk;
 
@@ -24,11 +25,17 @@ use child::{LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, payload, serve_at};
 use figure::Figure;
 use own_program::Task;
 use ractor::{Actor, ActorRef, RpcReplyPort, pg};
-use ractor_cluster::{NodeServer, NodeServerMessage, RactorClusterMessage, client_connect};
+use ractor_cluster::{
+    IncomingEncryptionMode, NodeServer, NodeServerMessage, RactorClusterMessage, client_connect,
+    client_connect_enc,
+};
 use sink::{Sink, call, call_64, cast, get, put};
 use under_bulk::{Actors, BULK_BYTES};
 
 const COOKIE: &str = "benches";
+
+/// The subject whose nodes connect with TLS.
+const WITH_TLS: &str = "ractor_cluster_tls";
 
 /// The group that the server's actor joins: the one way to find it from the other node.
 const SINKS: &str = "sinks";
@@ -53,9 +60,13 @@ pub enum SinkMessage {
     Get(RpcReplyPort<u64>),
 }
 
-async fn node(name: &str, port: u16) -> child::Result<ActorRef<NodeServerMessage>> {
+async fn node(
+    name: &str,
+    port: u16,
+    encryption: IncomingEncryptionMode,
+) -> child::Result<ActorRef<NodeServerMessage>> {
     let (name, host) = (name.to_owned(), "localhost".to_owned());
-    let server = NodeServer::new(port, COOKIE.to_owned(), name, host, None, None);
+    let server = NodeServer::new(port, COOKIE.to_owned(), name, host, Some(encryption), None);
     let server = server
         .with_listen_addr(Ipv4Addr::LOCALHOST.into())
         .with_max_inbound_frame_size(FRAME_BYTES_MAX);
@@ -63,26 +74,44 @@ async fn node(name: &str, port: u16) -> child::Result<ActorRef<NodeServerMessage
     Ok(server)
 }
 
-async fn serve() -> child::Result<()> {
+/// With TLS, the server prints its certificate after its address.
+async fn serve(subject: String) -> child::Result<()> {
     // The port is free again when the listener is dropped, and seldom taken at once.
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     for group in [SINKS, BULK_SINKS] {
         let (sink, _) = Actor::spawn(None, Sink, ()).await?;
         pg::join(group.to_owned(), vec![sink.get_cell()]);
     }
-    node("server", address.port()).await?;
-    serve_at(address).await
+
+    if subject == WITH_TLS {
+        let listener = tls::listener()?;
+        let encryption = IncomingEncryptionMode::Tls(listener.acceptor);
+        node("server", address.port(), encryption).await?;
+        serve_at(format!("{address} {}", listener.certificate)).await
+    } else {
+        node("server", address.port(), IncomingEncryptionMode::Raw).await?;
+        serve_at(address).await
+    }
 }
 
 async fn measure(task: Task) -> child::Result<Figure> {
     let Task {
         bench,
+        subject,
         count,
         address,
         server,
     } = task;
-    let node = node("client", 0).await?;
-    client_connect(&node, address).await?;
+    // No node connects to the client.
+    let node = node("client", 0, IncomingEncryptionMode::Raw).await?;
+    if subject == WITH_TLS {
+        let (address, certificate) = address.split_once(' ').ok_or("no certificate")?;
+        let connector = tls::connector(certificate)?;
+        client_connect_enc(&node, address, connector, tls::HOST.try_into()?).await?;
+    } else {
+        client_connect(&node, address).await?;
+    }
+
     let sink = find_sink(SINKS).await?;
     match &*bench {
         "remote_cast_64" => cast(&sink, server, SMALL_BYTES, count).await,
@@ -97,7 +126,7 @@ async fn measure(task: Task) -> child::Result<Figure> {
         "remote_call" => call(&sink, server, count).await,
         "remote_call_64" => call_64(&sink, server, count).await,
         "latency_under_bulk" => latency(sink, server, count).await,
-        _ => Err(format!("{bench} is not measured for ractor_cluster").into()),
+        _ => Err(format!("{bench} is not measured for {subject}").into()),
     }
 }
 
