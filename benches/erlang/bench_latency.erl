@@ -2,7 +2,7 @@
 %% The client reads requests from its input, and answers each with a line of times in nanoseconds.
 -module(bench_latency).
 -behaviour(supervisor).
--export([run/1, start_services/0, probe/0, stand_by/0, start_remote_child/1]).
+-export([run/1, start_services/0, probe/0, start_remote_child/1]).
 -export([init/1]).
 
 -define(SERVER, 'server@localhost').
@@ -17,12 +17,9 @@ run(SettlingMs) ->
     {ok, [_, _]} = mnesia:change_config(extra_db_nodes, ?SERVERS),
     {atomic, ok} = mnesia:create_table(entry, [{ram_copies, Nodes}]),
 
-    Owner = spawn(?SERVER, ?MODULE, probe, []),
-    yes = global:register_name(singleton, Owner),
-    spawn('server2@localhost', ?MODULE, stand_by, []),
-
+    Probe = spawn(?SERVER, ?MODULE, probe, []),
     timer:sleep(SettlingMs),
-    answer_requests(Owner).
+    answer_requests(Probe).
 
 start_services() ->
     ok = logger:set_primary_config(level, none),
@@ -43,12 +40,6 @@ answer_requests(Probe) ->
 prepare(restart) ->
     {ok, _} = supervisor:start_link(?MODULE, self()),
     receive {born, Child} -> put(child, Child) end;
-prepare(failover) ->
-    %% The shell is running before the clock starts.
-    put(server_process, erpc:call(?SERVER, os, getpid, [])),
-    put(shell, open_port({spawn, "sh"}, [])),
-    port_command(get(shell), "echo\n"),
-    receive {_, {data, _}} -> ok end;
 prepare(_) ->
     ok.
 
@@ -80,19 +71,10 @@ perform(spawn, _, _, _) ->
 perform(restart, _, _, _) ->
     exit(get(child), kill),
     receive {born, Child} -> put(child, Child) end,
-    ?SERVER = gen_server:call(get(child), home);
-perform(failover, _, _, _) ->
-    port_command(get(shell), ["kill -9 ", get(server_process), "\n"]),
-    call_until_moved().
+    ?SERVER = gen_server:call(get(child), home).
 
 ask_until_true(Probe, Question) ->
     gen_server:call(Probe, Question) orelse ask_until_true(Probe, Question).
-
-call_until_moved() ->
-    case catch gen_server:call({global, singleton}, home) of
-        'server2@localhost' -> ok;
-        _ -> erlang:yield(), call_until_moved()
-    end.
 
 %% Answers what its node knows.
 probe() ->
@@ -102,15 +84,6 @@ probe() ->
 answer(home) -> node();
 answer({has_entry, Key}) -> mnesia:dirty_read(entry, Key) =/= [];
 answer({has_members, Group}) -> pg:get_members(Group) =/= [].
-
-%% Takes the singleton's name once its owner is gone.
-stand_by() ->
-    Monitor = monitor(process, global:whereis_name(singleton)),
-    receive {'DOWN', Monitor, _, _, _} -> take_name() end,
-    probe().
-
-take_name() ->
-    global:register_name(singleton, self()) =:= yes orelse take_name().
 
 init(Told) ->
     Spec = #{id => remote, start => {?MODULE, start_remote_child, [Told]}},

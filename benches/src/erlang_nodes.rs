@@ -8,9 +8,39 @@ use crate::child::{Result, WORKERS};
 
 const COOKIE: &str = "benches";
 
+/// Keeps idle schedulers from busy-waiting, which counts as CPU time and takes the cores from other nodes.
+pub const NO_SPINNING: [&str; 6] = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"];
+
+/// The socket options with TLS. The default buffer has 1,460 bytes, which makes casts of 4 KiB and more about six times
+/// as expensive.
+const TLS_SOCKET_OPTIONS: &str = "[{buffer,262144}]";
+
+const TLS_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_tls.erl");
+
+/// The protocol between Erlang nodes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Distribution {
+    Tcp,
+    Tls,
+}
+
+/// Whether this machine has Erlang, and the application that the protocol needs.
+pub fn is_installed(distribution: Distribution) -> bool {
+    let application = match distribution {
+        Distribution::Tcp => "kernel",
+        Distribution::Tls => "ssl",
+    };
+    let check = format!("halt(case code:lib_dir({application}) of {{error, _}} -> 1; _ -> 0 end).");
+    let output = Command::new("erl")
+        .args(["-noshell", "-eval", &check])
+        .output();
+    output.is_ok_and(|output| output.status.success())
+}
+
 pub fn erl(code: &Path) -> Command {
     let mut erl = Command::new("erl");
-    erl.arg("-noshell")
+    erl.env("ERL_CRASH_DUMP_BYTES", "0")
+        .arg("-noshell")
         .arg("-pa")
         .arg(code)
         .arg("+S")
@@ -34,11 +64,29 @@ impl Code {
             .arg("-o")
             .arg(&code.folder)
             .args(sources)
+            .arg(TLS_SOURCE)
             .status()?;
         if !status.success() {
             return Err(format!("erlc ended with {status}").into());
         }
         Ok(code)
+    }
+
+    /// Returns the file with the certificates and the options of TLS, and writes it if it does not exist yet.
+    fn tls_options(&self) -> Result<PathBuf> {
+        let file = self.folder.join("tls.conf");
+        if !file.exists() {
+            let mut erl = erl(&self.folder);
+            erl.args(["-run", "bench_tls", "write_options"]).arg(&file);
+            let status = erl.stdin(Stdio::null()).status()?;
+            if !status.success() {
+                return Err(format!(
+                    "erl could not write the options of TLS, and ended with {status}"
+                )
+                .into());
+            }
+        }
+        Ok(file)
     }
 }
 
@@ -53,10 +101,19 @@ impl Drop for Code {
 pub struct Epmd {
     daemon: Child,
     port: String,
+    code: PathBuf,
+    /// `None` if the nodes use plain TCP.
+    tls_options: Option<PathBuf>,
 }
 
 impl Epmd {
-    pub fn start() -> Result<Self> {
+    /// Starts the port mapper for nodes that have this code, and use this protocol.
+    pub fn start(code: &Code, distribution: Distribution) -> Result<Self> {
+        let tls_options = match distribution {
+            Distribution::Tcp => None,
+            Distribution::Tls => Some(code.tls_options()?),
+        };
+
         // The port is free again once the listener is dropped, and is unlikely to be taken immediately.
         let port = TcpListener::bind("127.0.0.1:0")?
             .local_addr()?
@@ -66,14 +123,18 @@ impl Epmd {
         epmd.args(["-address", "127.0.0.1", "-port", &port])
             .stdin(Stdio::null());
         let daemon = epmd.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self { daemon, port })
+        Ok(Self {
+            daemon,
+            port,
+            code: code.folder.clone(),
+            tls_options,
+        })
     }
 
-    pub fn node(&self, code: &Path, name: &str) -> Command {
-        let mut node = erl(code);
+    pub fn node(&self, name: &str) -> Command {
+        let mut node = erl(&self.code);
         node.env("ERL_EPMD_PORT", &self.port)
-            .env("ERL_EPMD_ADDRESS", "127.0.0.1")
-            .env("ERL_CRASH_DUMP_BYTES", "0");
+            .env("ERL_EPMD_ADDRESS", "127.0.0.1");
         node.args([
             "-start_epmd",
             "false",
@@ -82,6 +143,13 @@ impl Epmd {
             "{127,0,0,1}",
         ]);
         node.args(["-setcookie", COOKIE, "-sname", name]);
+        if let Some(file) = &self.tls_options {
+            node.args(["-proto_dist", "inet_tls", "-ssl_dist_optfile"])
+                .arg(file);
+            for side in ["inet_dist_listen_options", "inet_dist_connect_options"] {
+                node.args(["-kernel", side, TLS_SOCKET_OPTIONS]);
+            }
+        }
         node
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::NO_SUCH_WORKLOAD;
 use crate::child::Result;
+use crate::erlang_nodes::{self, Distribution};
 use crate::figure::Figure;
 use crate::subjects::{Subject, program};
 use crate::workload::{Bench, Workload};
@@ -75,7 +76,14 @@ impl Plan {
     fn subjects_of(&self, workload: &Workload) -> Vec<Subject> {
         let mut subjects = workload.subjects.to_vec();
         if let Some(wanted) = &self.subjects {
-            subjects.retain(|subject| *subject == Subject::Starlings || wanted.contains(subject));
+            let is_compared = |subject| {
+                wanted
+                    .iter()
+                    .any(|other| workload.ours_for(*other) == subject)
+            };
+            subjects.retain(|subject| {
+                *subject == Subject::Starlings || wanted.contains(subject) || is_compared(*subject)
+            });
         }
         subjects.extend(self.before.as_ref().map(|_| Subject::Before));
         subjects
@@ -113,6 +121,11 @@ impl Harness {
         };
         if wanted(&Subject::Erlang) && !is_installed("erl") {
             harness.leave_out(Subject::Erlang, "there is no `erl` on the PATH");
+        }
+        if wanted(&Subject::ErlangTls) && !erlang_nodes::is_installed(Distribution::Tls) {
+            let why =
+                "there is no `erl` with the application `ssl`; Debian's package is `erlang-ssl`";
+            harness.leave_out(Subject::ErlangTls, why);
         }
         if wanted(&Subject::Etcd) && !is_installed("etcd") {
             let why = "there is no `etcd` on the PATH; Debian's package is `etcd-server`";

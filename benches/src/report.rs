@@ -56,13 +56,9 @@ pub fn table(workload: &Workload, rows: &[Row]) {
     let names = names(rows);
     let heads: String = names.iter().map(|name| format!(" {name:>9}")).collect();
     println!(
-        "  {:<15} {:>9} {:>9} {:>9}{heads}  {:>9}  target",
+        "  {:<18} {:>9} {:>9} {:>9}{heads}  {:>9}  target",
         "subject", "median", "lowest", "highest", "starlings"
     );
-    let ours = rows
-        .iter()
-        .find(|row| row.subject == Subject::Starlings)
-        .map(Row::median);
     for row in rows {
         let line = [
             row.median(),
@@ -71,14 +67,16 @@ pub fn table(workload: &Workload, rows: &[Row]) {
         ];
         let [median, lowest, highest] = line.map(|value| figure(workload.unit, value));
         let name = row.subject.name();
-        let verdict = ours.map_or_else(String::new, |ours| verdict(workload, row, ours));
+        let ours = workload.ours_for(row.subject);
+        let ours = rows.iter().find(|other| other.subject == ours);
+        let verdict = ours.map_or_else(String::new, |ours| verdict(workload, row, ours.median()));
         let beside = names.iter().map(|name| {
             let value = row.median_beside(name);
             let shown = value.map_or_else(|| "-".to_owned(), |value| format!("{value:.2}"));
             format!(" {shown:>width$}", width = name.len().max(9))
         });
         let beside: String = beside.collect();
-        let shown = format!("  {name:<15} {median:>9} {lowest:>9} {highest:>9}{beside}  {verdict}");
+        let shown = format!("  {name:<18} {median:>9} {lowest:>9} {highest:>9}{beside}  {verdict}");
         println!("{}", shown.trim_end());
     }
 }
@@ -94,6 +92,9 @@ fn verdict(workload: &Workload, row: &Row, ours: f64) -> String {
     };
     let targets = workload.targets.iter().filter_map(|target| match target {
         Target::Times(subject, times) if *subject == row.subject => {
+            Some((format!("at least {times} x"), ratio >= *times))
+        }
+        Target::TimesEncryptedPeers(times) if row.subject.is_encrypted_peer() => {
             Some((format!("at least {times} x"), ratio >= *times))
         }
         Target::AtMostTimes(subject, times) if *subject == row.subject => {
@@ -112,6 +113,7 @@ fn verdict(workload: &Workload, row: &Row, ours: f64) -> String {
             row.median_beside(name).is_some_and(|value| value >= *least),
         )),
         Target::Times(..)
+        | Target::TimesEncryptedPeers(_)
         | Target::AtMostTimes(..)
         | Target::AtMost(_)
         | Target::AtLeast(_)

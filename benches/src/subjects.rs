@@ -9,9 +9,12 @@ mod ractor;
 mod starlings;
 mod tokio;
 
+use ::starlings::nodes::Encryption;
+
 pub use self::starlings::{large_tables, queues};
 use crate::child::Result;
 use crate::cost::cpu_nanos;
+use crate::erlang_nodes::Distribution;
 use crate::figure::Figure;
 use crate::workload::Bench;
 
@@ -36,7 +39,10 @@ const RESTARTS_SECONDS: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
+    /// Starlings with its defaults, which encrypt.
     Starlings,
+    /// Starlings with `Encryption::Off`, for comparisons with subjects that do not encrypt.
+    StarlingsPlain,
     /// Starlings in another build of these benchmarks.
     Before,
     /// The baseline: plain tokio, without an actor system.
@@ -47,17 +53,21 @@ pub enum Subject {
     TokioMailbox,
     Ractor,
     Kameo,
-    /// The actor of `RactorCluster`, hosted on Starlings.
+    /// The actor of `RactorCluster`, hosted on `StarlingsPlain`.
     HostedRactor,
     RactorCluster,
+    RactorClusterTls,
     KameoRemote,
+    Tellus,
     Erlang,
+    ErlangTls,
     Etcd,
 }
 
 impl Subject {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 16] = [
         Self::Starlings,
+        Self::StarlingsPlain,
         Self::Before,
         Self::Tokio,
         Self::TokioTasks,
@@ -66,14 +76,18 @@ impl Subject {
         Self::Kameo,
         Self::HostedRactor,
         Self::RactorCluster,
+        Self::RactorClusterTls,
         Self::KameoRemote,
+        Self::Tellus,
         Self::Erlang,
+        Self::ErlangTls,
         Self::Etcd,
     ];
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Starlings => "starlings",
+            Self::StarlingsPlain => "starlings_plain",
             Self::Before => "before",
             Self::Tokio => "tokio",
             Self::TokioTasks => "tokio_tasks",
@@ -82,14 +96,25 @@ impl Subject {
             Self::Kameo => "kameo",
             Self::HostedRactor => "hosted_ractor",
             Self::RactorCluster => "ractor_cluster",
+            Self::RactorClusterTls => "ractor_cluster_tls",
             Self::KameoRemote => "kameo_remote",
+            Self::Tellus => "tellus",
             Self::Erlang => "erlang",
+            Self::ErlangTls => "erlang_tls",
             Self::Etcd => "etcd",
         }
     }
 
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|subject| subject.name() == name)
+    }
+
+    /// Whether this subject is another system whose nodes encrypt their traffic.
+    pub fn is_encrypted_peer(self) -> bool {
+        matches!(
+            self,
+            Self::RactorClusterTls | Self::KameoRemote | Self::Tellus | Self::ErlangTls
+        )
     }
 
     /// Runs the workload once, and returns the result in the workload's unit.
@@ -106,8 +131,11 @@ impl Subject {
                 starlings::tables::measure(bench, count).map(Figure::from)
             }
             Self::Starlings if bench.is_durable() => starlings::durable::measure(bench, count),
-            Self::Starlings if is_remote => starlings::remote::measure(bench, count),
+            Self::Starlings if is_remote => {
+                starlings::remote::measure(bench, count, Encryption::On)
+            }
             Self::Starlings => starlings::measure(bench, count).map(Figure::from),
+            Self::StarlingsPlain => starlings::remote::measure(bench, count, Encryption::Off),
             Self::Tokio if is_remote => tokio::tcp::measure(bench, count),
             Self::Tokio => tokio::measure(bench, count).map(Figure::from),
             Self::TokioTasks => tokio::tcp::measure_tasks(bench, count),
@@ -115,18 +143,22 @@ impl Subject {
             Self::Ractor => ractor::measure(bench, count).map(Figure::from),
             Self::HostedRactor => starlings::hosted::measure(bench, count),
             Self::Kameo => kameo::measure(bench, count).map(Figure::from),
-            Self::Erlang => erlang::measure(bench, count),
+            Self::Erlang => erlang::measure(bench, count, Distribution::Tcp),
+            Self::ErlangTls => erlang::measure(bench, count, Distribution::Tls),
             Self::Etcd => etcd::measure(bench, count),
-            Self::Before | Self::RactorCluster | Self::KameoRemote => {
-                Err(format!("{} is measured by its own program", self.name()).into())
-            }
+            Self::Before
+            | Self::RactorCluster
+            | Self::RactorClusterTls
+            | Self::KameoRemote
+            | Self::Tellus => Err(format!("{} is measured by its own program", self.name()).into()),
         }
     }
 
     /// Runs the other node of a two-node workload.
     pub fn serve(self, name: &str) -> Result<()> {
         match self {
-            Self::Starlings => starlings::remote::serve(name),
+            Self::Starlings => starlings::remote::serve(name, Encryption::On),
+            Self::StarlingsPlain => starlings::remote::serve(name, Encryption::Off),
             Self::Tokio => tokio::tcp::serve(),
             Self::TokioMailbox => tokio::tcp::mailbox::serve(),
             Self::Before
@@ -135,8 +167,11 @@ impl Subject {
             | Self::Kameo
             | Self::HostedRactor
             | Self::RactorCluster
+            | Self::RactorClusterTls
             | Self::KameoRemote
+            | Self::Tellus
             | Self::Erlang
+            | Self::ErlangTls
             | Self::Etcd => Err(format!("{} has no server here", self.name()).into()),
         }
     }

@@ -2,8 +2,8 @@
 
 use crate::child::CALLERS;
 use crate::subjects::Subject::{
-    self, Erlang, Etcd, HostedRactor, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio,
-    TokioMailbox, TokioTasks,
+    self, Before, Erlang, ErlangTls, Etcd, HostedRactor, Kameo, KameoRemote, Ractor, RactorCluster,
+    RactorClusterTls, Starlings, StarlingsPlain, Tellus, Tokio, TokioMailbox, TokioTasks,
 };
 
 /// The kind of work that a workload measures. `count` is the workload's size.
@@ -116,7 +116,7 @@ pub enum Bench {
     CacheGet,
     /// A new replica, until it has all `count` entries.
     CacheBootstrap,
-    /// The bytes needed to repair one differing key among `count`.
+    /// The bytes needed to repair one differing key among `count`, including the handshakes of the new session.
     CacheRepair,
     /// The bytes per second between two nodes with ten idle caches.
     CacheIdle,
@@ -253,6 +253,8 @@ impl Unit {
 pub enum Target {
     /// At least this multiple of that subject's result.
     Times(Subject, f64),
+    /// At least this multiple of the result of each other system that encrypts.
+    TimesEncryptedPeers(f64),
     /// At most this multiple of that subject's result.
     AtMostTimes(Subject, f64),
     /// At most this value.
@@ -275,6 +277,17 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// The variant of Starlings that a subject is compared with, so that both encrypt or neither does. The other variants
+    /// and builds of Starlings are compared with its default.
+    pub fn ours_for(&self, subject: Subject) -> Subject {
+        let is_ours = matches!(subject, Starlings | StarlingsPlain | Before);
+        if is_ours || subject.is_encrypted_peer() || !self.subjects.contains(&StarlingsPlain) {
+            Starlings
+        } else {
+            StarlingsPlain
+        }
+    }
+
     /// How many operations one measurement of a subject does.
     pub fn count(&self, subject: Subject, quick: bool) -> u64 {
         let count = match subject {
@@ -310,14 +323,28 @@ const DURABLE_MS: u64 = 2000;
 
 const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
-const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
+const REMOTE: &[Subject] = &[
+    Starlings,
+    ErlangTls,
+    RactorClusterTls,
+    KameoRemote,
+    Tellus,
+    StarlingsPlain,
+    Tokio,
+    RactorCluster,
+    Erlang,
+];
 const SMALL_REMOTE: &[Subject] = &[
     Starlings,
+    ErlangTls,
+    RactorClusterTls,
+    KameoRemote,
+    Tellus,
+    StarlingsPlain,
     Tokio,
     TokioMailbox,
     HostedRactor,
     RactorCluster,
-    KameoRemote,
     Erlang,
 ];
 
@@ -368,6 +395,8 @@ pub static WORKLOADS: [Workload; 66] = [
             Target::Times(Tokio, 0.5),
             Target::Times(Erlang, 10.0),
             Target::Times(RactorCluster, 5.0),
+            Target::TimesEncryptedPeers(2.0),
+            Target::Times(StarlingsPlain, 0.75),
         ],
     },
     Workload {
@@ -377,7 +406,7 @@ pub static WORKLOADS: [Workload; 66] = [
         unit: Unit::BytesPerSecond,
         count: 100_000,
         subjects: REMOTE,
-        targets: &[Target::Times(Tokio, 0.7)],
+        targets: &[Target::Times(Tokio, 0.7), Target::TimesEncryptedPeers(2.0)],
     },
     Workload {
         bench: Bench::RemoteCast1m,
@@ -386,7 +415,7 @@ pub static WORKLOADS: [Workload; 66] = [
         unit: Unit::BytesPerSecond,
         count: 500,
         subjects: REMOTE,
-        targets: &[Target::Times(Tokio, 0.7)],
+        targets: &[Target::Times(Tokio, 0.7), Target::TimesEncryptedPeers(2.0)],
     },
     Workload {
         bench: Bench::RemoteStream64,
@@ -394,7 +423,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_stream_64",
         unit: Unit::PerSecond,
         count: 1_000_000,
-        subjects: &[Starlings],
+        subjects: &[Starlings, StarlingsPlain],
         targets: &[Target::BesideAtLeast("of_casts", 0.5)],
     },
     Workload {
@@ -404,7 +433,12 @@ pub static WORKLOADS: [Workload; 66] = [
         unit: Unit::PerSecond,
         count: 20_000,
         subjects: SMALL_REMOTE,
-        targets: &[Target::Times(Tokio, 0.6), Target::Times(Erlang, 1.3)],
+        targets: &[
+            Target::Times(Tokio, 0.6),
+            Target::Times(Erlang, 1.3),
+            Target::TimesEncryptedPeers(1.0),
+            Target::Times(StarlingsPlain, 0.75),
+        ],
     },
     Workload {
         bench: Bench::RemoteCall64,
@@ -414,16 +448,25 @@ pub static WORKLOADS: [Workload; 66] = [
         count: 128_000,
         subjects: &[
             Starlings,
+            ErlangTls,
+            RactorClusterTls,
+            KameoRemote,
+            Tellus,
+            StarlingsPlain,
             TokioTasks,
             TokioMailbox,
             Tokio,
             HostedRactor,
             RactorCluster,
-            KameoRemote,
             Erlang,
         ],
         // A task that writes all requests itself wakes no caller, and so does less work than 64 callers.
-        targets: &[Target::Times(TokioTasks, 0.5), Target::Times(Erlang, 5.0)],
+        targets: &[
+            Target::Times(TokioTasks, 0.5),
+            Target::Times(Erlang, 5.0),
+            Target::TimesEncryptedPeers(2.0),
+            Target::Times(StarlingsPlain, 0.75),
+        ],
     },
     Workload {
         bench: Bench::RemoteSpawn,
@@ -431,7 +474,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_spawn",
         unit: Unit::PerSecond,
         count: 10_000,
-        subjects: &[Starlings, Tokio, Erlang],
+        subjects: &[Starlings, StarlingsPlain, Tokio, Erlang],
         // Three times Erlang's rate would be at or above the tokio baseline.
         targets: &[Target::Times(Tokio, 0.6)],
     },
@@ -441,7 +484,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "remote_spawn",
         unit: Unit::PerSecond,
         count: 64_000,
-        subjects: &[Starlings, TokioTasks, Tokio, Erlang],
+        subjects: &[Starlings, StarlingsPlain, TokioTasks, Tokio, Erlang],
         targets: &[Target::Times(TokioTasks, 0.5), Target::Times(Erlang, 3.0)],
     },
     Workload {
@@ -450,7 +493,14 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "latency_under_bulk",
         unit: Unit::Ratio,
         count: 20_000,
-        subjects: REMOTE,
+        subjects: &[
+            Starlings,
+            KameoRemote,
+            StarlingsPlain,
+            Tokio,
+            RactorCluster,
+            Erlang,
+        ],
         targets: &[Target::AtMost(3.0)],
     },
     Workload {
@@ -459,7 +509,7 @@ pub static WORKLOADS: [Workload; 66] = [
         row: "monitor_storm",
         unit: Unit::Seconds,
         count: 100_000,
-        subjects: &[Starlings, Erlang],
+        subjects: &[Starlings, StarlingsPlain, Erlang],
         targets: &[Target::AtMostTimes(Erlang, 1.0 / 3.0)],
     },
     Workload {

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::child::{Result, Server, check};
 use crate::cost::Meter;
-use crate::erlang_nodes::{Code, Epmd, erl};
+use crate::erlang_nodes::{Code, Distribution, Epmd, NO_SPINNING, erl};
 use crate::figure::Figure;
 use crate::workload::{Bench, WORKLOADS};
 
@@ -21,35 +21,30 @@ const SOURCES: [&str; 8] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_timers.erl"),
 ];
 
-pub fn measure(bench: Bench, count: u64) -> Result<Figure> {
+pub fn measure(bench: Bench, count: u64, distribution: Distribution) -> Result<Figure> {
     let workload = WORKLOADS.iter().find(|workload| workload.bench == bench);
     let name = workload.ok_or("not a workload")?.name;
     let code = Code::compile(&SOURCES)?;
     let run = format!("bench:run({name}, {count}).");
     if bench.is_of_registry() || bench.is_of_tables() {
-        let epmd = Epmd::start()?;
-        let start = |name| {
-            Server::start(
-                epmd.node(&code.folder, name)
-                    .args(["-eval", "bench:serve()."]),
-            )
-        };
+        let epmd = Epmd::start(&code, distribution)?;
+        let start = |name| Server::start(epmd.node(name).args(["-eval", "bench:serve()."]));
         let _servers = [start("server@localhost")?, start("server2@localhost")?];
-        let mut client = epmd.node(&code.folder, "client@localhost");
+        let mut client = epmd.node("client@localhost");
         return figure(client.args(["-eval", &run]));
     }
     if !bench.is_remote() {
         let mut erl = erl(&code.folder);
         if bench == Bench::TimersFire {
             // This workload measures CPU time, so schedulers must not busy-wait.
-            erl.args(["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]);
+            erl.args(NO_SPINNING);
         }
         return figure(erl.args(["-eval", &run]));
     }
-    let epmd = Epmd::start()?;
-    let mut serving = epmd.node(&code.folder, "server@localhost");
+    let epmd = Epmd::start(&code, distribution)?;
+    let mut serving = epmd.node("server@localhost");
     let mut server = Server::start(serving.args(["-eval", "bench:serve()."]))?;
-    let mut client = epmd.node(&code.folder, "client@localhost");
+    let mut client = epmd.node("client@localhost");
     client.args(["-eval", &run]);
     if bench == Bench::MonitorStorm {
         return Ok(seconds_since_kill(&mut client, &mut server)?.into());

@@ -4,14 +4,14 @@
 #[expect(dead_code, reason = "the other helpers are for throughput")]
 mod child;
 #[path = "../../erlang_nodes.rs"]
+#[expect(dead_code, reason = "these nodes do not use TLS")]
 mod erlang_nodes;
 mod on_erlang;
 mod on_starlings;
 mod samples;
 
-use std::process::Command;
-
 use child::Result;
+use erlang_nodes::Distribution;
 use samples::{OPERATIONS, Pace, Samples};
 
 fn main() -> Result<()> {
@@ -27,8 +27,7 @@ fn main() -> Result<()> {
 
 fn compare() -> Result<()> {
     let starlings = child::run(on_starlings::measure())?;
-    let has_erlang = Command::new("erl").arg("-version").output().is_ok();
-    let erlang = if has_erlang {
+    let erlang = if erlang_nodes::is_installed(Distribution::Tcp) {
         on_erlang::measure()?
     } else {
         eprintln!("Erlang is left out, because `erl` is not on the PATH.");

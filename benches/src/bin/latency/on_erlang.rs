@@ -5,40 +5,21 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use crate::child::{Result, Server};
-use crate::erlang_nodes::{Code, Epmd};
-use crate::samples::{FAILOVER, FAILOVERS, OPERATIONS, Pace, REPEATS, SETTLING_TIME, Samples};
+use crate::erlang_nodes::{Code, Distribution, Epmd, NO_SPINNING};
+use crate::samples::{OPERATIONS, Pace, REPEATS, SETTLING_TIME, Samples};
 
 const SOURCES: [&str; 2] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench.erl"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/erlang/bench_latency.erl"),
 ];
 
+/// Starts three nodes, and asks the client for one series of times after another.
 pub fn measure() -> Result<Samples> {
     let code = Code::compile(&SOURCES)?;
-    let mut samples = Samples::default();
-
-    let repeated = OPERATIONS.into_iter().filter(|name| *name != FAILOVER);
-    let series = repeated.flat_map(|operation| Pace::ALL.map(|pace| (operation, pace)));
-    run_cluster(&code, series, REPEATS, &mut samples)?;
-    for _ in 0..FAILOVERS {
-        run_cluster(&code, [(FAILOVER, Pace::Idle)], 1, &mut samples)?;
-    }
-    Ok(samples)
-}
-
-/// Starts three nodes, and asks the client for one series of times after another.
-fn run_cluster(
-    code: &Code,
-    series: impl IntoIterator<Item = (&'static str, Pace)>,
-    repeats: usize,
-    samples: &mut Samples,
-) -> Result<()> {
-    let epmd = Epmd::start()?;
+    let epmd = Epmd::start(&code, Distribution::Tcp)?;
     let node = |name, expression: &str| {
-        let mut node = epmd.node(&code.folder, name);
-        // Schedulers that spin would take the cores from the other two nodes.
-        node.args(["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]);
-        node.args(["-eval", expression]);
+        let mut node = epmd.node(name);
+        node.args(NO_SPINNING).args(["-eval", expression]);
         node
     };
     let _servers = [
@@ -54,9 +35,13 @@ fn run_cluster(
     let mut requests = client.stdin.take().ok_or("no standard input")?;
     let mut answers = BufReader::new(client.stdout.take().ok_or("no standard output")?).lines();
 
+    let mut samples = Samples::default();
+    let series = OPERATIONS
+        .into_iter()
+        .flat_map(|operation| Pace::ALL.map(|pace| (operation, pace)));
     for (operation, pace) in series {
         let pause_ms = pace.pause().as_millis();
-        writeln!(requests, "{{{operation}, {pause_ms}, {repeats}}}.")?;
+        writeln!(requests, "{{{operation}, {pause_ms}, {REPEATS}}}.")?;
         let answer = answers.next().ok_or("erl has exited")??;
         for nanos in answer.split_whitespace() {
             let nanos = nanos.parse().map_err(|_| format!("erl printed {answer}"))?;
@@ -69,5 +54,5 @@ fn run_cluster(
     if !status.success() {
         return Err(format!("erl ended with {status}").into());
     }
-    Ok(())
+    Ok(samples)
 }

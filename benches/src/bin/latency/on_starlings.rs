@@ -8,13 +8,12 @@ use starlings::prelude::*;
 use tokio::time::sleep;
 
 use crate::child::{self, Server, serve_at};
-use crate::samples::{FAILOVER, FAILOVERS, OPERATIONS, Pace, REPEATS, SETTLING_TIME, Samples};
+use crate::samples::{OPERATIONS, Pace, REPEATS, SETTLING_TIME, Samples};
 
 const SERVER: &str = "server@localhost";
 const SERVER_2: &str = "server2@localhost";
 const CACHE: &str = "entries";
 const KIND: &str = "recorders";
-const SINGLETON: &str = "singleton";
 const VALUE: [u8; 64] = [1; 64];
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -83,21 +82,13 @@ struct Client {
 }
 
 pub async fn measure() -> child::Result<Samples> {
-    let mut samples = Samples::default();
-    repeat_operations(&mut samples).await?;
-    for _ in 0..FAILOVERS {
-        samples.add(FAILOVER, Pace::Idle, fail_over().await?);
-    }
-    Ok(samples)
-}
-
-async fn repeat_operations(samples: &mut Samples) -> child::Result<()> {
     let (node, _servers) = start_cluster().await?;
     let mut client = Client::prepare(node).await?;
     sleep(SETTLING_TIME).await;
 
+    let mut samples = Samples::default();
     let mut count = 0;
-    for operation in OPERATIONS.into_iter().filter(|name| *name != FAILOVER) {
+    for operation in OPERATIONS {
         for pace in Pace::ALL {
             for _ in 0..REPEATS {
                 count += 1;
@@ -114,29 +105,7 @@ async fn repeat_operations(samples: &mut Samples) -> child::Result<()> {
         }
     }
     client.node.shutdown().await;
-    Ok(())
-}
-
-/// Kills the singleton's node, and returns the time until its successor answers.
-async fn fail_over() -> child::Result<Duration> {
-    let (node, [mut owner, _standby]) = start_cluster().await?;
-    sleep(SETTLING_TIME).await;
-    let singleton = node.names().get::<Probe>(SINGLETON);
-    let first_home = singleton.identity().await?.any().node().clone();
-    child::check("the owner", first_home.as_str(), SERVER)?;
-    let has_moved = |instance: Pid<Probe>| *instance.any().node() != first_home;
-
-    let start = Instant::now();
-    owner.kill()?;
-    while !singleton.identity().await.is_ok_and(has_moved) {
-        if start.elapsed() > DEADLINE {
-            return Err("the singleton has not moved".into());
-        }
-    }
-    let time = start.elapsed();
-
-    node.shutdown().await;
-    Ok(time)
+    Ok(samples)
 }
 
 impl Client {
@@ -237,7 +206,7 @@ fn recorders() -> ChildSpec {
         .into_child(KIND)
 }
 
-/// Returns the client's node, and the two servers. The first server owns the singleton.
+/// Returns the client's node, and the two servers.
 async fn start_cluster() -> child::Result<(Node, [Server; 2])> {
     let first = Server::start_self(&["serve", SERVER])?;
     sleep(SETTLING_TIME).await;
@@ -258,7 +227,6 @@ pub async fn serve(name: String, first_address: Option<String>) -> child::Result
     node.ready().await;
 
     Supervisor::one_for_one()
-        .child(spec::<Probe>(()).cluster_name(SINGLETON))
         .child(recorders())
         .start(&node)
         .await?;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The operations that are repeated on one cluster, and the failover, which needs a new cluster each time.
-pub const OPERATIONS: [&str; 9] = [
+pub const OPERATIONS: [&str; 8] = [
     "call",
     "write_visible",
     "write_confirmed",
@@ -13,12 +12,9 @@ pub const OPERATIONS: [&str; 9] = [
     "name",
     "spawn",
     "restart",
-    FAILOVER,
 ];
-pub const FAILOVER: &str = "failover";
 
 pub const REPEATS: usize = 500;
-pub const FAILOVERS: usize = 10;
 
 /// Long enough for the nodes of a new cluster to exchange their state.
 pub const SETTLING_TIME: Duration = Duration::from_millis(500);

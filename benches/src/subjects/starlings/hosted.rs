@@ -1,13 +1,15 @@
 //! The ractor actor of `ractor_cluster`'s workloads, hosted on another Starlings node and reached through an `ActorRef`.
+//! Encryption is off, as it is in the `ractor_cluster` that this subject is compared with.
 
 mod sink;
 
 use ractor::{ActorRef, RpcReplyPort};
 use starlings::interop;
+use starlings::nodes::Encryption;
 use starlings::prelude::*;
 
-use super::remote::{SERVER, node};
-use crate::child::{self, SMALL_BYTES, Server};
+use super::remote::{SERVER, node_with, start_server};
+use crate::child::{self, SMALL_BYTES};
 use crate::figure::Figure;
 use crate::subjects::{Subject, not_measured};
 use crate::workload::Bench;
@@ -20,9 +22,9 @@ pub enum SinkMessage {
 }
 
 pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
-    let server = Server::start_self(&["serve", "starlings", SERVER])?;
+    let server = start_server(Encryption::Off)?;
     child::run(async move {
-        let node = node("client@localhost").await?;
+        let node = node_with("client@localhost", Encryption::Off).await?;
         let place: NodeId = SERVER.parse()?;
         node.connect_to(&place).at(server.address()).await?;
         let pid = node.on(&place).spawn::<HostedSink>(()).await?;
