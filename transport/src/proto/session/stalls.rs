@@ -10,13 +10,17 @@ use std::time::Duration;
 /// packet again four times within this period.
 pub const STALL_MAX: Duration = Duration::from_secs(5);
 
-/// One incoming lane, at the time of a heartbeat.
+/// One lane, at the time of a heartbeat of the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LaneProgress {
     /// The number of bytes that have arrived.
     pub received: u64,
     /// Whether the reader has waited in vain since the previous heartbeat, for bytes that the peer has sent.
     pub is_stuck: bool,
+    /// The number of bytes that the peer can read, even if this end's threads are blocked from now on.
+    pub sent: u64,
+    /// The number of bytes that the peer has read.
+    pub acknowledged: u64,
 }
 
 /// A lane that has been stuck for too long.
