@@ -1,7 +1,7 @@
 //! Sessions between simulated nodes, with simultaneous dials, silence, cuts, partitions, crashes and restarts.
 //!
-//! These nodes exchange frames. Resumptions and detours work on bytes, so `transport/src/transport/tests/middleboxes.rs` simulates
-//! them with the real driver.
+//! Most sessions resume on new connections, and can tell the death of their peer. These nodes exchange frames, so
+//! `transport/src/transport/tests/middleboxes.rs` simulates the replay of bytes and the tunnels of detours with the real driver.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use starlings_simulation::world::{Random, run_all, seeds};
 use starlings_transport::proto::peers::Side;
 
+mod deaths;
 mod isolation;
 mod net;
 mod node;
@@ -27,6 +28,9 @@ struct Run {
     idle_ends: u64,
     carried: u64,
     partitions: u64,
+    resumptions: u64,
+    stalls: u64,
+    deaths: u64,
 }
 
 /// Goal: sessions satisfy the oracle under any faults, and at rest every pair of nodes has exactly one.
@@ -34,6 +38,7 @@ struct Run {
 /// On each node, four senders send short and long messages to five receivers, addressed by pid, name or reply slot. Some
 /// nodes close sessions that are idle for 100 to 1,000 ms, and need them again later; some speak an earlier version,
 /// which cannot close idle sessions. Nodes change their heartbeat settings, and their clocks differ and jump ahead.
+/// Firewalls and restarting proxies break connections and refuse dials, as crashes do.
 // promise: message.once
 // promise: node.events
 #[test]
@@ -49,7 +54,8 @@ fn sessions_keep_their_promises_under_faults_and_recover() {
     let sum = |of: fn(&Run) -> u64| runs.iter().map(of).sum::<u64>();
     assert!(sum(|run| run.delivered) > 0 && sum(|run| run.ups) > 0);
     assert!(sum(|run| run.idle_ends) > 0 && sum(|run| run.carried) > 0);
-    assert!(sum(|run| run.partitions) > 0);
+    assert!(sum(|run| run.partitions) > 0 && sum(|run| run.stalls) > 0);
+    assert!(sum(|run| run.resumptions) > 0 && sum(|run| run.deaths) > 0);
     say!("session: {} seeds, {} steps, 0 violations", runs.len(), sum(|run| run.steps));
     say!(
         "         {} sessions made, {} envelopes delivered, {} partitions",
@@ -61,6 +67,12 @@ fn sessions_keep_their_promises_under_faults_and_recover() {
         "         {} ends of one side for want of use, {} envelopes sent while they were agreed on",
         sum(|run| run.idle_ends),
         sum(|run| run.carried)
+    );
+    say!(
+        "         {} resumptions of one side, {} stalled lanes, {} deaths found",
+        sum(|run| run.resumptions),
+        sum(|run| run.stalls),
+        sum(|run| run.deaths)
     );
 }
 
@@ -142,6 +154,9 @@ fn run(seed: u64, is_traced: bool) -> Run {
         idle_ends: net.oracle.idle_ends,
         carried: net.oracle.carried,
         partitions: net.partitions,
+        resumptions: net.resumptions,
+        stalls: net.stalls,
+        deaths: net.oracle.deaths,
     }
 }
 
@@ -190,6 +205,8 @@ struct Faults {
     hold: u32,
     heal: u32,
     cut: u32,
+    stall: u32,
+    interrupt: u32,
     part: u32,
     disconnect: u32,
     stop: u32,
@@ -214,6 +231,8 @@ impl Faults {
             hold: rate(80),
             heal: 50,
             cut: rate(150),
+            stall: rate(150),
+            interrupt: rate(60),
             part: rate(20),
             disconnect: rate(100),
             stop: rate(30),
@@ -247,6 +266,13 @@ impl Faults {
         }
         if self.random.chance(self.cut) {
             net.cut_any();
+        }
+        if self.random.chance(self.stall) {
+            net.stall_any();
+        }
+        if self.random.chance(self.interrupt) {
+            let lasts = self.random.between(Duration::ZERO, Duration::from_secs(1));
+            net.interrupt(node, lasts);
         }
         if self.random.chance(self.part) {
             let side = any_side(&mut self.random, len);

@@ -95,7 +95,7 @@ fn clock_that_jumps_ends_no_sessions_but_its_own() {
 }
 
 /// Returns a full mesh of 3 to 7 nodes that all need their sessions.
-fn connected(seed: u64) -> (Net, Random) {
+pub(super) fn connected(seed: u64) -> (Net, Random) {
     let mut random = Random::new(seed ^ 0x9a27);
     let len = 3 + random.index(5);
     let mut net = Net::new(seed, len);
@@ -109,7 +109,7 @@ fn connected(seed: u64) -> (Net, Random) {
 }
 
 /// Lists each session once for each end, as the node, its peer and the session's key.
-fn sessions(net: &Net) -> Vec<(NodeId, NodeId, SessionKey)> {
+pub(super) fn sessions(net: &Net) -> Vec<(NodeId, NodeId, SessionKey)> {
     let nodes = net.nodes.iter().flatten();
     let of = |node: &Node| {
         let me = node.me().node.clone();

@@ -1,4 +1,4 @@
-//! Simulated byte streams. They deliver in order, and can be delayed, stalled in one direction, or cut.
+//! Simulated byte streams. They deliver in order, and can be delayed, stalled in one direction, closed or reset.
 
 #![expect(
     clippy::unwrap_used,
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 use starlings_simulation::world::Random;
+use starlings_transport::proto::session::Ending;
 
 use super::node::{ConnectionId, Input, Message, Node, Output};
 use super::oracle::Oracle;
@@ -33,7 +34,7 @@ enum Event {
 enum Item {
     Opened,
     Message(Message),
-    End,
+    End(Ending),
 }
 
 #[derive(Debug)]
@@ -44,6 +45,8 @@ struct Connection {
     /// The items that are waiting for a stalled path.
     held: [Vec<Item>; 2],
     is_closed: [bool; 2],
+    /// Whether this connection alone carries nothing, until the network is healed.
+    is_stalled: bool,
     /// How often the connection was cut. Items that were sent before the latest cut are lost.
     cuts: u32,
 }
@@ -66,7 +69,11 @@ pub(crate) struct Net {
     inserted: u64,
     connections: BTreeMap<ConnectionId, Connection>,
     held: BTreeSet<(usize, usize)>,
+    /// Until when the dials from and to each node are refused.
+    refused_until: Vec<Duration>,
     pub(crate) partitions: u64,
+    pub(crate) resumptions: u64,
+    pub(crate) stalls: u64,
     /// How many of every thousand messages vanish from the middle of a stream. A real stream should never do that, but
     /// sessions must still detect it.
     pub(crate) loss_permille: u32,
@@ -94,7 +101,10 @@ impl Net {
             inserted: 0,
             connections: BTreeMap::new(),
             held: BTreeSet::new(),
+            refused_until: vec![Duration::ZERO; len],
             partitions: 0,
+            resumptions: 0,
+            stalls: 0,
             loss_permille: 0,
             latency_max,
             trace: None,
@@ -120,6 +130,10 @@ impl Net {
         format!("n{node}@sim").parse().unwrap()
     }
 
+    pub(crate) fn node(&self, name: &NodeId) -> &Node {
+        self.nodes.iter().flatten().find(|node| node.me().node == *name).unwrap()
+    }
+
     pub(crate) fn restart(&mut self, node: usize) {
         if self.nodes[node].is_some() {
             return;
@@ -136,8 +150,16 @@ impl Net {
         self.wakes[node] = None;
     }
 
-    /// Stops a node without a goodbye. Its peers see the connections close, unless the path is stalled.
+    /// Stops a node without a goodbye. Its peers see the connections end, unless the path is stalled.
     pub(crate) fn crash(&mut self, node: usize) {
+        // The operating system resets a connection that has unread bytes.
+        self.crash_with(
+            node,
+            |random| if random.chance(400) { Ending::Failed } else { Ending::Closed },
+        );
+    }
+
+    pub(crate) fn crash_with(&mut self, node: usize, ending: fn(&mut Random) -> Ending) {
         let Some(dead) = self.nodes[node].take() else {
             return;
         };
@@ -148,7 +170,8 @@ impl Net {
             for end in [0, 1] {
                 let there = self.connections.get(&id);
                 if there.is_some_and(|there| there.ends[end].0 == node) {
-                    self.close(id, end);
+                    let ending = ending(&mut self.random);
+                    self.close(id, end, ending);
                 }
             }
         }
@@ -170,6 +193,7 @@ impl Net {
     pub(crate) fn heal(&mut self) {
         self.line(|| "heal".to_owned());
         self.held.clear();
+        self.connections.values_mut().for_each(|connection| connection.is_stalled = false);
         let ids: Vec<_> = self.connections.keys().copied().collect();
         for id in ids {
             for end in [0, 1] {
@@ -187,12 +211,41 @@ impl Net {
         let Some(id) = self.random.pick(&ids).copied() else {
             return;
         };
-        self.line(|| format!("cut {id}"));
+        self.cut(id, Ending::Failed);
+    }
+
+    /// Stalls a random open connection until [`Net::heal`], as a NAT does that has forgotten it.
+    pub(crate) fn stall_any(&mut self) {
+        let ids: Vec<_> = self.connections.keys().copied().collect();
+        if let Some(id) = self.random.pick(&ids).copied() {
+            self.line(|| format!("stall {id}"));
+            self.connections.get_mut(&id).unwrap().is_stalled = true;
+        }
+    }
+
+    /// Restarts the proxy of a node, which closes its connections. Without a proxy, a firewall resets them.
+    pub(crate) fn interrupt(&mut self, node: usize, lasts: Duration) {
+        let has_proxy = self.nodes[node].as_ref().is_some_and(|node| node.is_behind_proxy);
+        self.cut_all(node, if has_proxy { Ending::Closed } else { Ending::Failed }, lasts);
+    }
+
+    /// Cuts all connections of a running node, and refuses new ones for a while.
+    pub(crate) fn cut_all(&mut self, node: usize, ending: Ending, refused_for: Duration) {
+        self.line(|| format!("refuse {node} for {refused_for:?}"));
+        self.refused_until[node] = self.now + refused_for;
+        let end = (node, Incarnation(self.incarnations[node]));
+        let of_node = self.connections.iter().filter(|(_, there)| there.ends.contains(&end));
+        let ids: Vec<_> = of_node.map(|(id, _)| *id).collect();
+        ids.into_iter().for_each(|id| self.cut(id, ending));
+    }
+
+    fn cut(&mut self, id: ConnectionId, ending: Ending) {
+        self.line(|| format!("cut {id} {ending:?}"));
         let connection = self.connections.get_mut(&id).unwrap();
         connection.cuts += 1;
         connection.held = [Vec::new(), Vec::new()];
         for end in [0, 1] {
-            self.transmit(id, end, Item::End);
+            self.transmit(id, end, Item::End(ending));
         }
     }
 
@@ -209,15 +262,10 @@ impl Net {
         }
         let ids: Vec<_> = self.connections.keys().copied().collect();
         for id in ids {
-            let connection = self.connections.get_mut(&id).unwrap();
-            let [dialler, listener] = connection.ends.map(|(node, _)| side.contains(&node));
-            if dialler == listener {
-                continue;
-            }
-            connection.cuts += 1;
-            connection.held = [Vec::new(), Vec::new()];
-            for end in [0, 1] {
-                self.transmit(id, end, Item::End);
+            let [dialler, listener] =
+                self.connections[&id].ends.map(|(node, _)| side.contains(&node));
+            if dialler != listener {
+                self.cut(id, Ending::Failed);
             }
         }
         self.partitions += 1;
@@ -278,10 +326,10 @@ impl Net {
                 }
                 return;
             }
-            Output::Close(id) => {
+            Output::Close(id, ending) => {
                 if let Some(connection) = self.connections.get(&id) {
                     let end = usize::from(connection.ends[0] != (index, me.incarnation));
-                    self.close(id, end);
+                    self.close(id, end, ending);
                 }
                 return;
             }
@@ -293,6 +341,12 @@ impl Net {
                 self.line(|| format!("    -> down {peer:?} {key:?} {reason}"));
                 self.oracle.down(me, &peer, key, &reason, &carried)
             }
+            Output::Died(peer) => {
+                self.line(|| format!("    -> died {peer:?}"));
+                self.oracle.died(me, &peer)
+            }
+            Output::Resumed => return self.resumptions += 1,
+            Output::Stalled => return self.stalls += 1,
             Output::Accepted(envelope) => return self.oracle.accepted(&envelope),
             Output::Dropped(peer) => return self.oracle.dropped(me, &peer),
             Output::Delivered(key, envelope) => self.oracle.delivered(me, key, &envelope),
@@ -304,27 +358,29 @@ impl Net {
 
     fn open(&mut self, index: usize, me: &NodeInstance, id: ConnectionId, to: &NodeId) {
         let peer = (0..self.nodes.len()).find(|node| Self::name(*node) == *to).unwrap();
+        let is_refused = self.nodes[peer].is_none()
+            || self.now < self.refused_until[index].max(self.refused_until[peer]);
         let connection = Connection {
             ends: [(index, me.incarnation), (peer, Incarnation(self.incarnations[peer]))],
             last: [Duration::ZERO; 2],
             held: [Vec::new(), Vec::new()],
-            is_closed: [false, self.nodes[peer].is_none()],
+            is_closed: [false, is_refused],
+            is_stalled: false,
             cuts: 0,
         };
-        let is_refused = connection.is_closed[1];
         self.connections.insert(id, connection);
         match is_refused {
-            true => self.transmit(id, 0, Item::End),
+            true => self.transmit(id, 0, Item::End(Ending::Failed)),
             false => self.transmit(id, 1, Item::Opened),
         }
     }
 
-    fn close(&mut self, id: ConnectionId, end: usize) {
+    fn close(&mut self, id: ConnectionId, end: usize, ending: Ending) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
         if !std::mem::replace(&mut connection.is_closed[end], true) {
-            self.transmit(id, 1 - end, Item::End);
+            self.transmit(id, 1 - end, Item::End(ending));
         }
         if self.connections[&id].is_closed == [true; 2] {
             self.connections.remove(&id);
@@ -339,7 +395,7 @@ impl Net {
             return;
         };
         let path = (connection.ends[1 - to].0, connection.ends[to].0);
-        if self.held.contains(&path) {
+        if connection.is_stalled || self.held.contains(&path) {
             return connection.held[to].push(item);
         }
         if matches!(item, Item::Message(_)) && self.random.chance(self.loss_permille) {
@@ -383,9 +439,9 @@ impl Net {
         match item {
             Item::Opened => self.feed(node, Input::Accepted(id)),
             Item::Message(message) => self.feed(node, Input::Received(id, message)),
-            Item::End => {
-                self.feed(node, Input::Ended(id));
-                self.close(id, end);
+            Item::End(ending) => {
+                self.feed(node, Input::Ended(id, ending));
+                self.close(id, end, Ending::Failed);
             }
         }
     }

@@ -10,6 +10,7 @@
 //! | once faults and sending stop, every accepted envelope is delivered | the same |
 //! | on an idle close, every accepted envelope is delivered or carried to the next session | promise `node.idle` |
 //! | both ends agree on which nodes a session connects | docs/contributing/protocol/session.md |
+//! | only an incarnation that has crashed is found to have died | the same |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,9 @@ pub(crate) struct Oracle {
     /// The envelopes that one incarnation has accepted for another and that are not delivered yet, by receiver and
     /// number.
     pending: BTreeMap<(NodeInstance, NodeInstance), BTreeSet<(u64, u64)>>,
+    crashed: BTreeSet<NodeInstance>,
     pub(crate) delivered: u64,
+    pub(crate) deaths: u64,
     pub(crate) ups: u64,
     /// The number of idle closes, and of envelopes that were carried over to the next session.
     pub(crate) idle_ends: u64,
@@ -97,6 +100,14 @@ impl Oracle {
         Ok(())
     }
 
+    pub(crate) fn died(&mut self, me: &NodeInstance, peer: &NodeInstance) -> Result<(), String> {
+        if !self.crashed.contains(peer) {
+            return Err(format!("{me:?}: {peer:?} is said to have died, but it is running"));
+        }
+        self.deaths += 1;
+        Ok(())
+    }
+
     pub(crate) fn accepted(&mut self, envelope: &Envelope) {
         let Envelope { from, to, receiver, number, .. } = envelope;
         let pending = self.pending.entry((from.clone(), to.clone())).or_default();
@@ -152,6 +163,7 @@ impl Oracle {
 
     /// Forgets the sessions and pending envelopes of a crashed incarnation.
     pub(crate) fn crashed(&mut self, me: &NodeInstance) {
+        self.crashed.insert(me.clone());
         self.live.retain(|(of, _), _| of != me);
         self.pending.retain(|(from, _), _| from != me);
     }
