@@ -4,6 +4,7 @@
 
 mod busy_connection;
 mod caches;
+mod deaths;
 mod durable;
 mod exit_visibility;
 mod failover;

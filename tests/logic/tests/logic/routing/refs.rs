@@ -194,7 +194,7 @@ fn the_default_timeout_spans_a_failover() {
         host_all(&world, &[&a, &b], setup.keyed()).await;
         let [key, name] = [workers(&client).get("alice"), client.names().get("billing")];
         assert_eq!(key.home().await.as_ref(), Ok(a.name()));
-        world.kill(&a);
+        world.kill_behind_proxy(&a);
         starlings::until(secs(1), async || !client.nodes().contains(a.name())).await.unwrap();
         let homes = tokio::join!(key.home().into_future(), name.home().into_future());
         assert_eq!(homes, (Ok(b.name().clone()), Ok(b.name().clone())));

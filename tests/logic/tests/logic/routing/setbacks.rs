@@ -317,7 +317,7 @@ fn the_death_of_the_new_host_during_a_move_does_not_start_a_second_instance() {
             } else {
                 host(&world, &c, setup.keyed()).await;
             }
-            world.kill(&b);
+            world.kill_behind_proxy(&b);
             sleep(ms(300)).await;
             assert_eq!(worker.work(2, ms(0)).timeout(secs(30)).await, Ok(3));
             setup.journal.expect_notes("x", 3).await;

@@ -1,0 +1,162 @@
+//! How soon the actors of a killed node answer elsewhere, if its peers can tell the death, and if they cannot.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::supervision::Placement;
+use starlings::{NodeBuilder, until};
+use starlings_fixtures::world::{mesh, three_voters};
+use starlings_fixtures::{DEADLINE, Fallible, simulate};
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Enough for a few round trips of a world, and less than any wait for a node's return.
+const AT_ONCE: Duration = Duration::from_millis(50);
+
+struct Desk;
+
+#[actor(name = "deaths.desk")]
+impl Desk {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn home(&self, cx: &mut Cx<Self>) -> NodeId {
+        cx.node().name().clone()
+    }
+}
+
+async fn start_host(builder: NodeBuilder) -> Fallible<Node> {
+    let node = builder.spawnable::<Desk>().start().await?;
+    node.ready().await;
+    let tree = Supervisor::one_for_one()
+        .child(spec::<Desk>(()).cluster_name("manager"))
+        .child(Keyed::<Desk>::by(|_| ()).into_child("desks"))
+        .child(Keyed::<Desk>::residents().into_child("residents"));
+    tree.start(&node).await?;
+    Ok(node)
+}
+
+/// Starts three hosts. Returns them with the singleton's owner first, and its standbys in their order.
+async fn hosts(world: &World) -> [Node; 3] {
+    let nodes = world.start(["a", "b", "c"], start_host).await.unwrap();
+    sleep(20 * SECOND).await;
+    let standbys = nodes[0].names().standbys().remove(0);
+    let node_of = |pid: AnyPid| nodes.iter().find(|node| node.name() == pid.node()).cloned();
+    let in_order = standbys.owner.into_iter().chain(standbys.next).filter_map(node_of);
+    in_order.collect::<Vec<_>>().try_into().unwrap()
+}
+
+async fn supervise_child(supervisor: &Node, hosts: [&Node; 2]) -> Ref<Desk> {
+    let placement = Placement::FirstOf(hosts.map(|host| host.name().clone()).into());
+    let (child, desk) = spec_on::<Desk>(placement, ()).with_ref::<Desk>(supervisor);
+    Supervisor::one_for_one().child(child).start(supervisor).await.unwrap();
+    desk
+}
+
+async fn time_to_answer(desk: &Ref<Desk>) -> Duration {
+    let began = Instant::now();
+    until(DEADLINE, async || desk.home().await.is_ok()).await.unwrap();
+    began.elapsed()
+}
+
+/// Kills the node of a singleton, a keyed actor, a resident and a remote child. Returns how soon each of them answers again.
+async fn failover_times(world: &World, kill: fn(&World, &Node)) -> [Duration; 4] {
+    let [victim, client, _other] = hosts(world).await;
+    let (desks, residents) = (client.keyed::<Desk>("desks"), client.keyed::<Desk>("residents"));
+    let (mut keyed, mut resident) = (None, None);
+    for key in (0..30).map(|number| format!("key-{number}")) {
+        residents.start(&key, ()).await.unwrap();
+        for (kind, found) in [(&desks, &mut keyed), (&residents, &mut resident)] {
+            if kind.get(&key).home().await.unwrap() == *victim.name() {
+                *found = Some(kind.get(&key));
+            }
+        }
+    }
+    let (keyed, resident) = (keyed.unwrap(), resident.unwrap());
+    let singleton = client.names().get::<Desk>("manager");
+    let child = supervise_child(&client, [&victim, &client]).await;
+
+    kill(world, &victim);
+    let times = tokio::join!(
+        biased;
+        time_to_answer(&singleton),
+        time_to_answer(&keyed),
+        time_to_answer(&resident),
+        time_to_answer(&child),
+    );
+    times.into()
+}
+
+// promise: node.killed: If its peers can tell that a node has died, they take over its singletons, keyed actors, residents and
+// remote children without waiting for its return.
+#[test]
+fn the_actors_of_a_killed_node_answer_elsewhere_at_once() {
+    simulate(async |world| {
+        let times = failover_times(&world, World::kill).await;
+        assert!(times.iter().all(|time| *time <= AT_ONCE), "{times:?}");
+    });
+}
+
+#[test]
+fn behind_a_proxy_the_peers_wait_for_the_killed_node_to_return() {
+    simulate(async |world| {
+        let [named @ .., child] = failover_times(&world, World::kill_behind_proxy).await;
+        assert!(named.iter().all(|time| (SECOND..SECOND + AT_ONCE).contains(time)), "{named:?}");
+        assert!((AT_ONCE..SECOND).contains(&child), "{child:?}");
+    });
+}
+
+/// Sequence: one node still sees the dead owner when the successor claims the name, and relays the owner's older claim.
+#[test]
+fn a_node_that_learns_of_a_kill_late_unseats_no_successor() {
+    simulate(async |world| {
+        let [owner, next, last] = hosts(&world).await;
+        let delay = Duration::from_millis(3500);
+        world.delay(&owner, &last, delay..=delay);
+        world.kill(&owner);
+        sleep(AT_ONCE).await;
+        let successor = next.names().whereis("manager").unwrap();
+
+        sleep(20 * SECOND).await;
+        assert_eq!(last.names().whereis("manager"), Some(successor));
+    });
+}
+
+#[test]
+fn the_remote_child_of_a_stopping_node_moves_at_once() {
+    simulate(async |world| {
+        let hosting = |builder: NodeBuilder| builder.spawnable::<Desk>().drain_within(10 * SECOND);
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], hosting).await;
+        let child = supervise_child(&a, [&b, &c]).await;
+        let stopping = b.clone();
+        drop(world.on(&b, async move { stopping.shutdown().await }));
+
+        let began = Instant::now();
+        while began.elapsed() < SECOND {
+            let pause = time_to_answer(&child).await;
+            assert!(pause <= AT_ONCE, "{pause:?}");
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert_eq!(child.home().await.unwrap(), *c.name());
+    });
+}
+
+/// Goal: no voter waits for a random time, which would exceed the bound with some of the seeds.
+#[test]
+fn the_tables_elect_a_leader_right_after_a_kill() {
+    World::seeds(10).allow_nondeterminism().run(async |world| {
+        let [leader, follower, _other] = three_voters(&world).await;
+        let rows = follower.open_table::<u32, u32>("rows").await?;
+        rows.put(&1, &1).await?;
+
+        world.kill(&leader);
+        let began = Instant::now();
+        rows.put(&1, &2).await?;
+        assert!(began.elapsed() <= Duration::from_millis(35), "{:?}", began.elapsed());
+        Ok(())
+    });
+}
