@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::node::Node;
-use crate::proto::retry::RECHECK_INTERVAL;
+use crate::proto::retry::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::proto::stop::Schedule;
 use crate::remote::carrier::Backlog;
 use crate::remote::peer::Peer;
@@ -73,9 +73,11 @@ impl Peer {
     }
 
     fn is_owed(self: &Arc<Self>) -> bool {
-        !Receipt::for_all(Arc::clone(self)).is_confirmed()
-            || self.session_backlog().is_some()
+        // The checks follow an envelope's way, so that none is missed while it moves.
+        self.flushes.has_unsent_exits()
             || self.route.has_owed()
+            || self.session_backlog().is_some()
+            || !Receipt::for_all(Arc::clone(self)).is_confirmed()
     }
 
     fn session_backlog(&self) -> Option<Backlog> {
@@ -84,6 +86,9 @@ impl Peer {
 
     async fn deliver_owed(self: &Arc<Self>, node: &Node) {
         let flush = async {
+            while self.flushes.has_unsent_exits() {
+                node.timeout(POLL_INTERVAL, pending::<()>()).await;
+            }
             self.route.until_owed_have_left().await;
             Receipt::for_next_flush(Arc::clone(self)).confirm(node).await;
         };

@@ -55,6 +55,8 @@ pub(crate) struct Flushes {
     needed: AtomicU64,
     /// Whether this node's shutdown has stopped waiting for the peer.
     is_given_up: AtomicBool,
+    /// The number of local actors that have exited, and have yet to signal that to the peer.
+    exits: AtomicU64,
     one_at_a_time: tokio::sync::Mutex<()>,
     /// Senders hold this lock while they send.
     accepts: RwLock<Accepts>,
@@ -133,6 +135,18 @@ impl Receipt {
 }
 
 impl Flushes {
+    pub(crate) fn begin_exit(&self) {
+        self.exits.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn end_exit(&self) {
+        self.exits.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    pub(super) fn has_unsent_exits(&self) -> bool {
+        self.exits.load(Ordering::SeqCst) > 0
+    }
+
     pub(super) fn give_up(&self) {
         self.is_given_up.store(true, Ordering::Relaxed);
     }

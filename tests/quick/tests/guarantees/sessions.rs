@@ -5,7 +5,7 @@ use starlings::nodes::Recovery;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::world::mesh;
-use starlings_fixtures::{DEADLINE, ms, secs, simulate, simulate_races};
+use starlings_fixtures::{DEADLINE, connect, ms, secs, simulate, simulate_races};
 use starlings_testing::World;
 use tokio::time::sleep;
 
@@ -75,6 +75,30 @@ fn the_exit_of_a_much_watched_actor_ends_no_session() {
             assert!(call.await == Err(CallError::Down(reason.clone())));
         }
     });
+}
+
+/// Sequence: an actor has exited, and one thread still sends its signals while another runs the whole shutdown.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+async fn a_stop_waits_for_the_signals_of_an_exit_in_progress() {
+    let builder =
+        |name| Node::builder(name).cookie("a cookie for this test only").spawnable::<Feed>();
+    let a = builder("a@h").start().await.unwrap();
+    let b = builder("b@h").listen("127.0.0.1:0").start().await.unwrap();
+    connect(&a, &b).await;
+    let feed = b.spawn::<Feed>(()).await.unwrap();
+    let remote = a.pid::<Feed>(feed.any());
+    let downs: Vec<_> = (0..20_000).map(|_| a.monitor(&remote)).collect();
+    // This request follows the monitors.
+    a.on(b.name()).spawn::<Feed>(()).await.unwrap();
+
+    remote.fail().unwrap();
+    until(DEADLINE, async || b.actor_info(feed.any()).is_none()).await.unwrap();
+    b.shutdown().await;
+    let reason = long_reason();
+    for down in downs {
+        assert!(down.await.reason == reason);
+    }
 }
 
 /// Injects a fault while casts and a call are in flight, and checks that the program notices nothing.
