@@ -4,7 +4,6 @@ mod background;
 mod broadcasts;
 mod bystanders;
 mod chains;
-mod deliveries;
 mod groups;
 mod last_hosts;
 mod late_casts;

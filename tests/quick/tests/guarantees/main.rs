@@ -5,6 +5,7 @@
 mod busy_connection;
 mod caches;
 mod deaths;
+mod deliveries;
 mod durable;
 mod exit_visibility;
 mod failover;

@@ -1,14 +1,14 @@
 //! A stop waits for its casts and exits while their delivery advances, and counts the casts that it gives up.
 
+use std::time::Duration;
+
 use starlings::NodeBuilder;
 use starlings::nodes::Recovery;
 use starlings::prelude::*;
 use starlings_fixtures::world::{fix_delay, plain, start};
 use starlings_fixtures::{connect, ms, secs, simulate};
 use starlings_testing::World;
-use tokio::time::sleep;
-
-use super::time_of;
+use tokio::time::{Instant, sleep};
 
 struct Archive(u32);
 
@@ -68,6 +68,12 @@ async fn slow_pair(world: &World, recovery: Recovery, parts: u32, part_bytes: us
     fix_delay(world, ms(400));
     sleep(secs(3)).await;
     Pair { stays, stops, archive, collector }
+}
+
+async fn time_of(stop: impl Future<Output = ()>) -> Duration {
+    let began = Instant::now();
+    stop.await;
+    began.elapsed()
 }
 
 fn unconfirmed_casts(node: &Node) -> u64 {
