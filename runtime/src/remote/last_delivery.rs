@@ -63,7 +63,7 @@ impl Peer {
     /// Called when a stopping node loses a session. The casts among the envelopes are counted, as for any other session.
     pub(super) fn log_undelivered(&self, node: &Node) {
         let Some(session) = self.session() else { return };
-        if session.outlet.backlog().is_none() && !self.route.has_owed() {
+        if self.session_backlog().is_none() && !self.route.has_owed() {
             return;
         }
 
@@ -80,8 +80,10 @@ impl Peer {
             || !Receipt::for_all(Arc::clone(self)).is_confirmed()
     }
 
+    /// Returns the session's progress if something is owed. That may still be queued, behind requests that the session is sending.
     fn session_backlog(&self) -> Option<Backlog> {
-        self.session()?.outlet.backlog()
+        let backlog = self.session()?.outlet.backlog()?;
+        if backlog.has_owed || self.route.has_owed() { Some(backlog) } else { None }
     }
 
     async fn deliver_owed(self: &Arc<Self>, node: &Node) {

@@ -448,7 +448,11 @@ impl SendQueue {
     }
 
     /// The options of all entries, grouped by sender.
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
     pub(super) fn options(&self) -> impl Iterator<Item = &SendOptions> {
-        self.entries.values().map(|entry| &entry.options)
+        self.entries().map(|entry| &entry.options)
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings::NodeBuilder;
+use starlings::actors::Items;
 use starlings::nodes::Recovery;
 use starlings::prelude::*;
 use starlings_fixtures::world::{fix_delay, plain, start};
@@ -22,6 +23,9 @@ impl Archive {
     fn store(&mut self, _part: String) {
         self.0 += 1;
     }
+
+    #[call]
+    fn upload(&self, _file: String) {}
 
     #[call]
     fn count(&self) -> u32 {
@@ -46,6 +50,26 @@ impl Collector {
         for _ in 0..self.parts {
             self.archive.store("x".repeat(self.part_bytes)).unwrap();
         }
+    }
+}
+
+/// Answers with long replies, and with streams that outlive it.
+struct Library;
+
+#[actor(name = "test.stopping.deliveries.library")]
+impl Library {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn download(&self) -> String {
+        "x".repeat(100_000)
+    }
+
+    #[call(stream)]
+    fn follow(&self, out: Items<String>) {
+        tokio::spawn(async move { while out.send("x".repeat(20_000)).await.is_ok() {} });
     }
 }
 
@@ -171,5 +195,39 @@ fn a_stop_waits_for_the_session_that_its_casts_need() {
 
         stops.shutdown().await;
         assert_eq!(archive.count().await, Ok(3));
+    });
+}
+
+// promise: shutdown.deliver
+#[test]
+fn a_stop_delivers_a_reply_that_is_queued_behind_long_calls() {
+    simulate(async |world| {
+        let Pair { stays, stops, archive, .. } = slow_pair(&world, Recovery::Resume, 0, 0).await;
+        let library = stays.pid::<Library>(stops.spawn::<Library>(()).await.unwrap().any());
+        let archive = stops.pid::<Archive>(archive.any());
+        let upload = |_| archive.upload("x".repeat(3 << 20)).timeout(secs(120)).send();
+        let _uploads = [(); 4].map(upload);
+
+        let reply = library.download().timeout(secs(120)).send();
+        sleep(secs(1)).await;
+        stops.shutdown().await;
+        assert_eq!(reply.await.map(|text| text.len()), Ok(100_000));
+    });
+}
+
+#[test]
+fn a_stop_ends_although_tasks_keep_feeding_streams() {
+    simulate(async |world| {
+        let Pair { stays, stops, .. } = slow_pair(&world, Recovery::Resume, 0, 0).await;
+        fix_delay(&world, ms(40));
+        let library = stays.pid::<Library>(stops.spawn::<Library>(()).await.unwrap().any());
+        let opening = [(); 60].map(|()| library.follow().timeout(secs(120)).into_future());
+        for items in futures_util::future::join_all(opening).await {
+            let mut items = items.unwrap();
+            world.spawn(async move { while let Some(Ok(_)) = items.next().await {} });
+        }
+
+        sleep(secs(2)).await;
+        tokio::time::timeout(secs(60), stops.shutdown()).await.expect("the stop should end");
     });
 }
