@@ -160,3 +160,32 @@ fn the_tables_elect_a_leader_right_after_a_kill() {
         Ok(())
     });
 }
+
+struct Porter;
+
+#[actor(name = "deaths.porter")]
+impl Porter {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        cx.node().names().claim("porter", &cx.pid()).await?;
+        Ok(Self)
+    }
+}
+
+/// Sequence: the supervisor learns of the kill before the child's new node does, so the name is still taken at the first attempt.
+#[test]
+fn a_failed_early_restart_does_not_use_up_the_intensity() {
+    simulate(async |world| {
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], |node| node.spawnable::<Porter>()).await;
+        world.delay(&b, &c, AT_ONCE..=AT_ONCE);
+        let child =
+            spec_on::<Porter>(Placement::FirstOf(vec![b.name().clone(), c.name().clone()]), ());
+        let supervisor = Supervisor::one_for_one().intensity(3, 5 * SECOND).child(child);
+        let supervisor = supervisor.start(&a).await.unwrap();
+        sleep(10 * SECOND).await;
+
+        world.kill(&b);
+        sleep(10 * SECOND).await;
+        assert!(a.is_alive(supervisor.any()));
+        assert_eq!(a.names().whereis("porter").unwrap().node(), c.name());
+    });
+}
