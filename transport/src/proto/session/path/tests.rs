@@ -4,7 +4,7 @@ use starlings_runtime::DownReason;
 
 use super::super::unread::UNREAD_BYTES_MIN;
 use super::super::{Ending, Input, LaneProgress, Output, State};
-use super::{ANSWER_MAX, Goal, PathEvent, PathOutput, PathRules, RESUME_PATIENCE_DEFAULT};
+use super::{Goal, PathEvent, PathOutput, PathRules, REDIAL_MAX, RESUME_PATIENCE_DEFAULT};
 use crate::wire::{Pulse, SocketEnds};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -136,7 +136,7 @@ fn without_one_of_the_signs_a_refusal_shows_no_death() {
         assert!(!end.is_closed(), "{case}");
         assert_eq!(end.state.search().unwrap().goal, Goal::Resume, "{case}");
 
-        end.now = ANSWER_MAX;
+        end.now = REDIAL_MAX;
         end.handle(Input::Path(PathEvent::Refused { dialled_at: end.now }));
         assert!(end.is_closed() && !end.state.has_peer_died(), "{case}");
     }
@@ -161,7 +161,7 @@ fn raised_patience_is_not_cut_short_by_the_signs_of_a_death() {
 fn a_name_that_does_not_resolve_shortens_the_wait_only_after_a_close() {
     for (broke, ends_soon) in [(closed(0), true), (reset(0), false)] {
         let mut end = End::after([broke, PathEvent::Unresolved]);
-        end.now = ANSWER_MAX;
+        end.now = REDIAL_MAX;
         end.handle(Input::Elapsed);
         assert_eq!(end.is_closed(), ends_soon);
     }
