@@ -1,6 +1,7 @@
 //! The runtime's pure state machines, which use no clock, tasks or sockets.
 
 pub(crate) mod backoff;
+pub(crate) mod lease;
 pub(crate) mod links;
 #[cfg(test)]
 mod random;

@@ -7,5 +7,6 @@ pub(crate) mod log_position;
 pub(crate) mod reform;
 mod set_voters;
 pub(crate) mod shutdown;
+pub(crate) mod successors;
 pub(crate) mod voters;
 pub(crate) mod write_window;

@@ -1,6 +1,6 @@
 //! The tables of one node: how they start, and the two things that all else is made of, a write and a fresh read.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use crate::proto::{
     Answer, Content, NoQuorumCause, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX,
 };
 use crate::replica::effects::{Reply, Shared, Writer};
+use crate::replica::successors::DeathListener;
 use crate::replica::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
@@ -55,6 +56,15 @@ struct Inner {
     is_standalone: bool,
     /// Set if saved state, locks and strong names are not kept in the tables.
     database: Option<Arc<Database>>,
+}
+
+/// For what the node holds while it runs, because the tables hold the node.
+pub(crate) struct WeakTables(Weak<Inner>);
+
+impl WeakTables {
+    pub(crate) fn upgrade(&self) -> Option<Tables> {
+        self.0.upgrade().map(Tables)
+    }
 }
 
 /// The extension of a node whose tables must not start at their first use. It holds the text of [`TableError::NoTables`].
@@ -92,6 +102,7 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     let configured = |storage| {
         let tables = Tables::new(node, list.clone(), storage);
         let _ = tables.0.is_started.set(());
+        node.follow(Arc::new(DeathListener(WeakTables(Arc::downgrade(&tables.0)))));
         node.extension::<Arc<dyn KeptStore>>(|| Arc::new(KeptKeys(tables.clone())));
         if config.forbids_bootstrap {
             tables.driver().apply(|state, _, _| state.forbid_bootstrap());

@@ -109,7 +109,8 @@ pub fn names() -> Vec<Vec<u8>> {
     let claim = |order, level_min, replaces| {
         let metadata = Metadata::new(b"data").expect("short");
         let moved_from = if level_min > 1 { [(instance("d@h"), 3)].into() } else { [].into() };
-        Claim { order, level_min, replaces, metadata, moved_from }
+        let merit = if order > 1 { Some(Default::default()) } else { None };
+        Claim { order, level_min, replaces, metadata, moved_from, merit }
     };
     let claims = |name, serial, claim| ((serial, key(name)), Some(Fact::Claim(claim)));
     let marks = Fact::Marks(starlings_runtime::decode(&encoded(&vec![2_u64, 1])).expect("marks"));

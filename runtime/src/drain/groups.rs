@@ -75,7 +75,10 @@ impl Node {
             return;
         }
 
-        self.state_waiters().within(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
+        // A peer that the shutdown has given up acknowledges nothing, and the others have had the time that it took.
+        if self.responsive_peers().len() == self.routing_peers().len() {
+            self.state_waiters().within(KNOWN_WAIT_MAX, || registry.is_known(self)).await;
+        }
         self.timeout(LINGER, pending::<()>()).await;
     }
 

@@ -3,8 +3,23 @@
 //! Invariant: at most one instance of a run is told that it ends. An end that this host has only foreseen could be undone by a
 //! new host, a panic in `terminate` or the loss of this node. So the host first makes the end true, by writing a finish, and
 //! answers when most hosts have that. An end that another host has written is that host's to tell.
+//!
+//! A host that [lacks a majority](crate::proto::majority) tells only the runs that no lost host knows.
 
-use super::{Origin, ShardResidents, View};
+use std::time::Duration;
+
+use super::{Origin, Run, ShardResidents, StartReason, View};
+
+/// How long after a shard has opened a stop waits for the instance that follows a move. 5 s is the default time for the
+/// predecessor's `terminate`. The wait must end, because the predecessor may be stuck, or may itself be waiting for the stop.
+const ARRIVAL_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A run that has begun while hosts were lost, and that they cannot know for as long as this epoch lasts.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LateRun {
+    pub(super) run: Run,
+    pub(super) epoch: u64,
+}
 
 /// What becomes of a resident whose instance is exiting. [`resident_fate`](crate::ResidentContext::resident_fate) returns it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +40,7 @@ pub(crate) struct Departure {
     pub(crate) instance: u64,
     /// Whether its exit counts as a normal one.
     pub(crate) is_finishing: bool,
-    /// Whether it has lost a conflict, or may lose one.
-    pub(crate) is_contested: bool,
+    pub(crate) has_lost_conflict: bool,
     /// Whether the kind has a host on another node that is not shutting down. An evacuated host counts, since it takes shards
     /// again when it is the last one.
     pub(crate) has_other_hosts: bool,
@@ -47,6 +61,27 @@ pub(crate) enum FateVerdict {
 }
 
 impl ShardResidents {
+    /// This host has accepted the id's run, or has learned of it long after the last loss of a host.
+    pub(crate) fn note_new_run(&mut self, view: &View<'_>) {
+        if view.standing.lacks_majority
+            && let Some(run) = self.run(view)
+        {
+            self.late_runs.insert(view.id.into(), LateRun { run, epoch: view.standing.epoch });
+        }
+    }
+
+    /// Whether a stop must wait, because the id has just moved here and has no running instance yet. The predecessor was told
+    /// that the resident continues, so only the next instance can be told that it ends.
+    pub(crate) fn is_arriving(&self, view: &View<'_>) -> bool {
+        let last_start = self.held.get(view.id).and_then(|held| held.last_start);
+        let reason =
+            self.next_starts.get(view.id).copied().or_else(|| Some(last_start?.reason));
+        matches!(reason, Some(StartReason::Move | StartReason::LostNode))
+            && view.now < self.opened_at + ARRIVAL_WAIT_MAX
+            && !view.is_retiring
+            && self.run(view).is_some()
+    }
+
     /// This host has accepted a `stop` for the run of an id's current instance.
     pub(crate) fn on_stopped(&mut self, view: &View<'_>) {
         if let Some(tenure) = view.current.and_then(|instance| self.tenures.get_mut(&instance)) {
@@ -70,9 +105,12 @@ impl ShardResidents {
         let is_decided_elsewhere = is_over != tenure.ends_here;
         // A supervisor may start the last host again, and that may find the roster.
         let may_be_hosted_again = !is_over && !departure.is_finishing && !departure.is_node_leaving;
-        let may_lose = departure.is_contested || view.checkpoints.outranking(origin).is_some();
+        let may_be_known = tenure.late_in != Some(view.standing.epoch);
+        let may_lose = departure.has_lost_conflict
+            || (may_be_known && view.standing.lacks_majority)
+            || view.checkpoints.outranking(origin).is_some();
         // The end vanishes with the last host, so a lost host would never learn of it.
-        let may_be_forgotten = is_last_host && departure.has_lost_hosts;
+        let may_be_forgotten = is_last_host && may_be_known && departure.has_lost_hosts;
         if is_decided_elsewhere || may_be_hosted_again || may_lose || may_be_forgotten {
             return unknown;
         }

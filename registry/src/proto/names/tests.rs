@@ -288,6 +288,7 @@ fn earlier_builds_read_claims_and_are_read() {
         replaces: Some(Box::new(replaced.clone())),
         metadata: Metadata::EMPTY,
         moved_from: moved_from.into(),
+        merit: if moved_from.is_empty() { None } else { Some(Merit::default()) },
     };
     let seen = |moved_from| Seen { node: instance("c"), serial: 4, claim: claim(moved_from) };
     let earlier = (3, 1, Some(replaced.clone()), Metadata::EMPTY);
@@ -303,7 +304,6 @@ fn earlier_builds_read_claims_and_are_read() {
     ] {
         let bytes = batch::encode(&fact);
         let earlier_bytes = batch::encode(&earlier);
-        assert_eq!(batch::encode(&without), earlier_bytes, "most facts have not changed");
         let read = |bytes: &[u8]| postcard::take_from_bytes::<Fact>(bytes).unwrap().0;
         assert_eq!((read(&bytes), read(&earlier_bytes)), (fact, without));
         assert_eq!(postcard::take_from_bytes::<EarlierFact>(&bytes).unwrap().0, earlier);
@@ -338,6 +338,7 @@ fn a_claim_far_beyond_all_others_is_ignored() {
             replaces: None,
             metadata: Metadata::EMPTY,
             moved_from: MovedFrom::default(),
+            merit: None,
         })
     };
     nodes[0].facts.put((1, key("bad")), Some(claim(u64::MAX))).unwrap();
@@ -358,6 +359,7 @@ fn claims_that_a_node_sees_are_bounded() {
             replaces: None,
             metadata: Metadata::EMPTY,
             moved_from: MovedFrom::default(),
+            merit: None,
         };
         Seen { node: instance("c"), serial: order, claim }
     };

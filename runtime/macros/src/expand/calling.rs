@@ -13,6 +13,12 @@ pub(super) fn context() -> Ident {
     hygienic_ident("cx")
 }
 
+/// Generates the statement that precedes the handler of a cast or a call, if that may change the actor's state.
+pub(super) fn note_change(function: &Function) -> Option<TokenStream> {
+    let cx = context();
+    function.may_change.then(|| quote!(#cx.note_changing_message();))
+}
+
 /// Generates the call of a function whose error, of any type, makes the actor exit. The converted return value is
 /// passed to `take`.
 pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> TokenStream {

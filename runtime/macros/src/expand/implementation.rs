@@ -8,7 +8,7 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Ident, Path};
 
-use super::calling::{context, invoke_on, outcome_of};
+use super::calling::{context, invoke_on, note_change, outcome_of};
 use super::interface::name_hash;
 use crate::parse::{Function, Handler, Implementation};
 
@@ -98,6 +98,7 @@ fn trait_function(
     } else {
         respond(rt, function, &call)
     };
+    let note_change = note_change(function);
     quote! {
         #[inline]
         async fn #name(
@@ -106,6 +107,7 @@ fn trait_function(
             __starlings_responder: #declared::Responder,
             #cx: &mut #rt::Cx<Self>,
         ) -> #rt::Result<()> {
+            #note_change
             #body
         }
     }

@@ -19,6 +19,8 @@ pub struct LaneProgress {
     pub is_stuck: bool,
     /// The number of bytes that the peer can read, even if this end's threads are blocked from now on.
     pub sent: u64,
+    /// Whether the writer has more bytes than the connection takes.
+    pub is_full: bool,
     /// The number of bytes that the peer has read.
     pub acknowledged: u64,
 }

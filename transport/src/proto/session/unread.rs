@@ -1,7 +1,7 @@
 //! Finds a peer that sends heartbeats, but does not read its messages, because its program is stuck.
 //!
 //! The peer's receipts say how many bytes it has read from each lane. A lane is *unread* while that count stands still, and
-//! many more bytes have been sent. Time counts only while heartbeats arrive, because silence is judged by the silent period.
+//! its connection is full or many more bytes have been sent. Time counts only while heartbeats arrive, because silence is judged by the silent period.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use super::stalls::LaneProgress;
 /// a minute is not busy, but stuck.
 pub const UNREAD_MAX: Duration = Duration::from_secs(60);
 
-/// Fewer bytes than this fit into the buffer of any socket, so they hold up no sender. A node whose threads are blocked therefore
-/// keeps the sessions that are hardly used.
-pub(super) const UNREAD_BYTES_MIN: u64 = 64 << 10;
+/// Fewer bytes than this do not count while they fit into the sockets' buffers, because they hold up no sender. A node whose
+/// threads are blocked therefore keeps the sessions that are little used.
+pub(super) const UNREAD_BYTES_MIN: u64 = 1 << 20;
 
 /// The outgoing lanes of one session.
 #[derive(Debug, Default)]
@@ -43,9 +43,10 @@ impl Unread {
         self.lanes.resize(progress.len(), Lane::default());
 
         for (lane, progress) in self.lanes.iter_mut().zip(progress) {
+            let unread_bytes = progress.sent.saturating_sub(progress.acknowledged);
             if progress.acknowledged != lane.acknowledged {
                 *lane = Lane { acknowledged: progress.acknowledged, unread_for: Duration::ZERO };
-            } else if progress.sent.saturating_sub(progress.acknowledged) >= UNREAD_BYTES_MIN {
+            } else if progress.is_full || unread_bytes >= UNREAD_BYTES_MIN {
                 lane.unread_for += elapsed;
             }
         }

@@ -92,7 +92,7 @@ fn completed(path: u32) -> PathEvent {
 }
 
 fn outgoing(sent: u64, acknowledged: u64) -> LaneProgress {
-    LaneProgress { received: 0, is_stuck: false, sent, acknowledged }
+    LaneProgress { received: 0, is_stuck: false, sent, is_full: false, acknowledged }
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_name_that_does_not_resolve_shortens_the_wait_only_after_a_close() {
     }
 }
 
-// promise: session.unread: A peer that sends heartbeats, but leaves 64 KiB unread for 60 s, or for the silent period if that is
+// promise: session.unread: A peer that sends heartbeats, but leaves 1 MiB or a full connection unread for 60 s, or for the silent period if that is
 // longer, is dropped.
 #[test]
 fn a_peer_that_reads_nothing_is_dropped_after_a_minute_or_the_silent_period() {
@@ -178,6 +178,12 @@ fn a_peer_that_reads_nothing_is_dropped_after_a_minute_or_the_silent_period() {
         assert_eq!(ended_at, Some(ends_after_s * SECOND));
         assert!(end.outputs.contains(&Output::Path(PathOutput::Unread { lane: 1 })));
     }
+}
+
+#[test]
+fn a_peer_that_leaves_a_full_connection_unread_is_dropped_however_small_its_buffers() {
+    let full = |_| LaneProgress { is_full: true, ..outgoing(8 << 10, 0) };
+    assert_eq!(End::after([]).hear_reports(SECOND, full), Some(61 * SECOND));
 }
 
 // promise: node.blocked

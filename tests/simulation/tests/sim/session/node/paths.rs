@@ -146,6 +146,7 @@ impl Node {
                 received: stream.received.into(),
                 is_stuck: stream.received < report.sent[index],
                 sent: live.lanes[index].out_seq.into(),
+                is_full: false,
                 acknowledged: report.received[index].into(),
             });
         }

@@ -1,0 +1,48 @@
+//! Tells whether an actor may have changed its state, which decides a conflict about its cluster name.
+//!
+//! The code that `#[actor]` generates reports each handler that takes `&mut self`. A message does not say who has sent it, so
+//! the actor's casts to itself are counted by method, and that many runs of the method are taken for its own.
+
+use crate::actor::Actor;
+use crate::actor::context::Cx;
+use crate::pid::AnyPid;
+
+/// Which handlers with `&mut self` have run in an actor's life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Changes {
+    /// None.
+    None,
+    /// Only those of its timers, its events and its casts to itself.
+    Own,
+    /// One for a cast or a call from someone else.
+    Requested,
+}
+
+impl AnyPid {
+    /// Returns `None` unless this is a running local actor whose handlers the macro has seen.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes(&self) -> Option<Changes> {
+        let record = self.home().owner()?.cell_of(self)?.into_record()?;
+        if !record.actor_type().reports_changes {
+            return None;
+        }
+        record.activity()?.changes()
+    }
+}
+
+impl<A: Actor> Cx<A> {
+    /// Called before a handler of a cast or a call that takes `&mut self`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_changing_message(&self) {
+        self.activity().note_changing_message();
+    }
+
+    /// Called before any other handler that takes `&mut self`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_own_change(&self) {
+        self.activity().note_own_change();
+    }
+}
