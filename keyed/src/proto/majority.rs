@@ -26,9 +26,10 @@ pub(crate) struct Majority {
     settled_at: Duration,
     /// Until when each host that lacked a majority before this one started will do so.
     inherited: OrdMap<NodeId, Duration>,
-    /// Counts the losses and returns of hosts, and says when the last one was.
+    /// Counts the losses and returns of hosts.
     epoch: u64,
-    epoch_began: Duration,
+    /// When a host was last lost or met.
+    changed_at: Duration,
 }
 
 /// What the rules for one resident need to know of a [`Majority`].
@@ -37,19 +38,19 @@ pub(crate) struct Standing {
     pub(crate) lacks_majority: bool,
     /// A run that begins while hosts are lost is unknown to them until this changes.
     pub(crate) epoch: u64,
-    /// Whether everything that the lost hosts had sent must have arrived by now.
+    /// Whether all older runs must have arrived by now, from whichever host.
     pub(crate) is_quiet: bool,
 }
 
 impl Majority {
     pub(crate) fn new(now: Duration) -> Self {
-        Self { started_at: now, epoch_began: now, ..Self::default() }
+        Self { started_at: now, changed_at: now, ..Self::default() }
     }
 
     /// `present` lists the hosts that remain, including this one.
     pub(crate) fn on_lost(&mut self, now: Duration, host: &NodeId, present: &[&NodeId]) {
-        self.forget_old_losses(now);
-        self.begin_epoch(now);
+        self.on_change(now);
+        self.epoch += 1;
         if !self.newcomers.remove(host) {
             self.lost.insert(host.clone());
             self.forget_at = now + LOST_FOR;
@@ -58,9 +59,9 @@ impl Majority {
     }
 
     pub(crate) fn on_joined(&mut self, now: Duration, host: &NodeId, present: &[&NodeId]) {
-        self.forget_old_losses(now);
+        self.on_change(now);
         if self.lost.remove(host) {
-            self.begin_epoch(now);
+            self.epoch += 1;
             self.judge(now, present);
         } else if self.is_outnumbered {
             self.newcomers.retain(|newcomer| present.contains(&newcomer));
@@ -92,15 +93,11 @@ impl Majority {
         let lacks_majority = !self.outnumbered_for(now).is_zero()
             || now < self.settled_at
             || self.inherited.values().any(|until| now < *until);
-        Standing { lacks_majority, epoch: self.epoch, is_quiet: self.epoch_began + DOUBT <= now }
+        Standing { lacks_majority, epoch: self.epoch, is_quiet: self.changed_at + DOUBT <= now }
     }
 
-    fn begin_epoch(&mut self, now: Duration) {
-        self.epoch += 1;
-        self.epoch_began = now;
-    }
-
-    fn forget_old_losses(&mut self, now: Duration) {
+    fn on_change(&mut self, now: Duration) {
+        self.changed_at = now;
         if self.forget_at <= now {
             self.lost.clear();
             self.newcomers.clear();

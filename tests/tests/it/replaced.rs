@@ -3,7 +3,7 @@
 use starlings::prelude::*;
 use starlings_fixtures::tcp;
 
-// promise: node.replaced: When two processes use one node name, the process that started earlier loses its sessions,
+// promise: node.replaced-why: When two processes use one node name, the process that started earlier loses its sessions,
 // and `DownReason::is_replaced` tells it why.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn process_that_a_later_one_replaces_learns_why() {

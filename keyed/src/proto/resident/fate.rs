@@ -74,8 +74,7 @@ impl ShardResidents {
     /// that the resident continues, so only the next instance can be told that it ends.
     pub(crate) fn is_arriving(&self, view: &View<'_>) -> bool {
         let last_start = self.held.get(view.id).and_then(|held| held.last_start);
-        let reason =
-            self.next_starts.get(view.id).copied().or_else(|| Some(last_start?.reason));
+        let reason = self.next_starts.get(view.id).copied().or_else(|| Some(last_start?.reason));
         matches!(reason, Some(StartReason::Move | StartReason::LostNode))
             && view.now < self.opened_at + ARRIVAL_WAIT_MAX
             && !view.is_retiring

@@ -16,6 +16,7 @@ mod keyed;
 mod mesh;
 mod names;
 mod observer;
+mod pauses;
 mod peers;
 mod residents;
 mod runner;

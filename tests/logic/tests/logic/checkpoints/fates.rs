@@ -9,6 +9,8 @@ struct Session {
     id: String,
     /// Whether `terminate` panics after it has asked.
     is_fragile: bool,
+    /// How many seconds `terminate` takes after it has asked.
+    closing_s: u64,
 }
 
 thread_local! {
@@ -19,7 +21,7 @@ thread_local! {
 impl Session {
     fn init(id: String, cx: &mut Cx<Self>) -> anyhow::Result<Self> {
         cx.checkpoint(&0_u32)?;
-        Ok(Self { id, is_fragile: false })
+        Ok(Self { id, is_fragile: false, closing_s: 0 })
     }
 
     #[call]
@@ -30,6 +32,11 @@ impl Session {
     #[call]
     async fn ask_too_early(&mut self, cx: &mut Cx<Self>) -> bool {
         cx.resident_fate(&ExitReason::Normal).await == Unknown
+    }
+
+    #[call]
+    fn close_slowly(&mut self) {
+        self.closing_s = 2;
     }
 
     #[cast]
@@ -56,6 +63,9 @@ impl Session {
     async fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         let fate = cx.resident_fate(reason).await;
         FATES.with_borrow_mut(|fates| fates.push((self.id.clone(), fate)));
+        if self.closing_s > 0 {
+            wait(self.closing_s).await;
+        }
         if self.is_fragile {
             std::panic::resume_unwind(Box::new("the printer is on fire"));
         }
@@ -251,6 +261,65 @@ fn the_last_host_does_not_know_while_a_lost_one_may_be_running() {
 
         let fates = answers().await;
         assert!(fates.contains(&Unknown) && !fates.contains(&Ends), "{fates:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_run_that_no_lost_host_knows_is_told_of_its_end_and_stays_ended() {
+    seeds(2).run(async |world| {
+        let [a, b] = sessions_on(&world, 0).await?;
+        world.partition(&[&a], &[&b]);
+        wait(8).await;
+        for id in ids() {
+            sessions(&a).start(&id, id.clone()).await?;
+            sessions(&a).get(&id).finish(false).await?;
+        }
+        wait(5).await;
+        world.heal();
+        wait(30).await;
+
+        assert_each_has_ended_once();
+        assert_eq!(sessions(&b).list().await?, [""; 0]);
+        Ok(())
+    });
+}
+
+/// Sequence: a new host joined the smaller side, which then took itself for a majority. Both sides billed every session.
+#[test]
+fn a_newcomer_on_the_smaller_side_tells_nobody_of_an_end() {
+    seeds(1).run(async |world| {
+        let [a, b, c, d] = sessions_on(&world, TOTAL).await?;
+        d.shutdown().await;
+        wait(5).await;
+        world.partition(&[&a, &b], &[&c, &d]);
+        wait(15).await;
+        let _d = world.restart(&d).await?;
+        // The newcomer gets its share of the shards.
+        wait(90).await;
+
+        FATES.take();
+        for id in ids() {
+            sessions(&c).get(&id).finish(false).await?;
+        }
+        assert_eq!(answers().await, [Unknown; TOTAL]);
+        Ok(())
+    });
+}
+
+/// Sequence: the stop reached the next host before the next instance had started, so no instance was told of the end.
+#[test]
+fn a_stop_that_overlaps_a_move_is_told_to_the_next_instance() {
+    seeds(2).run(async |world| {
+        let hosts: [Node; 3] = sessions_on(&world, 1).await?;
+        let (host, others) = split_at_host(&hosts).await?;
+        sessions(host).get("s0").close_slowly().await?;
+
+        let leaving = host.clone();
+        let _shutdown = world.spawn(async move { leaving.shutdown().await });
+        wait(1).await;
+        assert!(sessions(others[0]).stop("s0").await?);
+        assert_eq!(answers().await, [Continues, Ends]);
         Ok(())
     });
 }

@@ -214,6 +214,23 @@ fn a_node_without_a_folder_or_voters_is_named_after_its_host() {
 
 #[test]
 #[cfg(unix)]
+fn two_processes_on_one_host_get_different_default_names() {
+    let of_process = format!("shop-pid{}@h1", std::process::id());
+    for (port, name) in [("4040", "shop@h1"), ("4041", "shop-4041@h1"), ("0", &of_process)] {
+        let listen = format!("127.0.0.1:{port}");
+        let variables = [
+            ("HOSTNAME", "h1"),
+            ("STARLINGS_STORE", "memory"),
+            ("STARLINGS_COOKIE", "a cookie for these settings"),
+            ("STARLINGS_LISTEN", &listen),
+        ];
+        let settings = Settings::parse("shop", variables).unwrap().to_string();
+        assert!(settings.contains(&format!("NODE={name} ")), "{settings}");
+    }
+}
+
+#[test]
+#[cfg(unix)]
 fn a_refused_name_comes_with_its_cause() {
     let (memory, long) = (("STARLINGS_STORE", "memory"), "h".repeat(255));
     type Variables<'a> = &'a [(&'a str, &'a str)];

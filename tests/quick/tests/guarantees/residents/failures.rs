@@ -189,7 +189,25 @@ fn the_instances_of_the_larger_side_keep_running_although_the_smaller_side_has_f
 }
 
 // promise: residents.checkpoint
-// promise: residents.discarded
+// promise: residents.changes
+#[test]
+fn the_checkpoints_of_the_only_instance_that_has_changed_survive_on_the_smaller_side_too() {
+    seeds(1).run(async |world| {
+        let [a, b, c, web] = cluster_of(&world, declared().checkpoints::<u32>()).await?;
+        start_all(&web, 0..30).await?;
+        world.partition(&[&a], &[&b, &c, &web]);
+        wait(15).await;
+        for number in 0..30 {
+            let side = if number % 2 == 0 { &a } else { &web };
+            get(side, number).add_safely(5).await??;
+        }
+        world.heal();
+        wait(30).await;
+        assert_scores(&web, 0..30, 5).await
+    });
+}
+
+// promise: residents.changes
 #[test]
 fn the_checkpoints_of_the_larger_side_survive_a_partition_and_then_a_kill() {
     seeds(1).run(async |world| {

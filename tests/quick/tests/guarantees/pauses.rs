@@ -1,0 +1,272 @@
+//! Which instance of a singleton remains after a pause or a partition, and what a node does until it has caught up.
+
+use std::time::Duration;
+
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_fixtures::{Fallible, simulate};
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+struct Tick;
+
+/// Also changes by itself, through a timer and a cast to itself.
+struct Tally {
+    sum: u32,
+    ticks: u32,
+}
+
+#[actor(name = "pauses.tally")]
+impl Tally {
+    fn init(is_restless: bool, cx: &mut Cx<Self>) -> Self {
+        if is_restless {
+            cx.send_every(SECOND, || Tick);
+        }
+        Self { sum: 0, ticks: 0 }
+    }
+
+    #[info]
+    fn tick(&mut self, _: Tick, cx: &mut Cx<Self>) {
+        cx.pid().count_tick().unwrap();
+    }
+
+    #[cast]
+    fn count_tick(&mut self) {
+        self.ticks += 1;
+    }
+
+    #[call]
+    fn add(&mut self, points: u32) -> u32 {
+        self.sum += points;
+        self.sum
+    }
+
+    #[call]
+    fn sum(&self) -> u32 {
+        self.sum
+    }
+}
+
+fn tally(node: &Node) -> Ref<Tally> {
+    node.names().get("tally")
+}
+
+/// Starts the nodes. The first one owns the singleton.
+async fn hosts(world: &World, len: usize, is_restless: bool) -> Vec<Node> {
+    let start = async move |builder: NodeBuilder| -> Fallible<Node> {
+        let node = builder.start().await?;
+        node.ready().await;
+        let child = spec::<Tally>(is_restless).cluster_name("tally");
+        Supervisor::one_for_one().child(child).start(&node).await?;
+        Ok(node)
+    };
+    let mut nodes = world.start_all(["a"], start).await.unwrap();
+    nodes.extend(world.start_all(&["b", "c", "d", "e"][..len - 1], start).await.unwrap());
+    sleep(30 * SECOND).await;
+    nodes
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Absence {
+    Pause,
+    Partition,
+}
+
+impl Absence {
+    /// Separates the first node from the others, until those have a successor.
+    async fn begin(self, world: &World, nodes: &[Node]) {
+        match self {
+            Self::Pause => world.pause(&nodes[0]),
+            Self::Partition => world.partition(&[&nodes[0]], &Vec::from_iter(&nodes[1..])),
+        }
+        sleep(12 * SECOND).await;
+    }
+
+    async fn end(self, world: &World, nodes: &[Node]) {
+        match self {
+            Self::Pause => world.resume(&nodes[0]),
+            Self::Partition => world.heal(),
+        }
+        sleep(15 * SECOND).await;
+    }
+}
+
+/// Adds to the original before the fault, and to its successor during it. Then checks which of them has the name.
+fn expect_winner(len: usize, absence: Absence, points: [u32; 2], does_original_win: bool) {
+    simulate(async |world| {
+        let nodes = hosts(&world, len, false).await;
+        let original = tally(&nodes[1]).pid().await.unwrap();
+        let add = async |points| {
+            if points > 0 {
+                tally(&nodes[1]).add(points).await.unwrap();
+            }
+            assert_eq!(tally(&nodes[1]).sum().await, Ok(points));
+        };
+
+        add(points[0]).await;
+        absence.begin(&world, &nodes).await;
+        add(points[1]).await;
+        absence.end(&world, &nodes).await;
+
+        for node in &nodes {
+            let is_original = node.names().whereis("tally").as_ref() == Some(original.any());
+            assert_eq!(is_original, does_original_win, "{len} nodes, {absence:?}, {points:?}");
+        }
+    });
+}
+
+// promise: name.winner
+#[test]
+fn the_only_instance_that_has_changed_wins_and_otherwise_the_original() {
+    for absence in [Absence::Pause, Absence::Partition] {
+        expect_winner(3, absence, [7, 0], true);
+        expect_winner(2, absence, [0, 5], false);
+        expect_winner(3, absence, [0, 0], true);
+    }
+}
+
+// promise: name.winner
+#[test]
+fn of_two_changed_instances_the_paused_one_loses_then_the_smaller_side_and_then_the_younger() {
+    expect_winner(2, Absence::Pause, [7, 5], false);
+    expect_winner(3, Absence::Partition, [7, 5], false);
+    expect_winner(2, Absence::Partition, [7, 5], true);
+}
+
+// promise: name.winner
+#[test]
+fn the_timers_of_a_successor_and_its_casts_to_itself_are_no_changes() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 2, true).await;
+        tally(&nodes[1]).add(7).await.unwrap();
+        Absence::Pause.begin(&world, &nodes).await;
+        assert_eq!(tally(&nodes[1]).sum().await, Ok(0));
+        Absence::Pause.end(&world, &nodes).await;
+        assert_eq!(tally(&nodes[1]).sum().await, Ok(7));
+    });
+}
+
+// promise: node.paused
+#[test]
+fn a_thawed_owner_does_not_answer_from_its_old_state() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 3, false).await;
+        tally(&nodes[1]).add(1).await.unwrap();
+        Absence::Pause.begin(&world, &nodes).await;
+        tally(&nodes[1]).add(100).await.unwrap();
+
+        let own = tally(&nodes[0]);
+        let waiting = world.spawn(world.on(&nodes[0], async move { own.add(1).await }));
+        world.resume(&nodes[0]);
+        assert_eq!(waiting.await.unwrap(), Some(Ok(101)));
+    });
+}
+
+#[test]
+fn a_step_of_the_wall_clock_costs_a_round_trip_and_hides_no_pause() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 3, false).await;
+        let hour = 3600 * SECOND;
+        for (sum, time) in [(1, world.now() + hour), (2, world.now() - hour)] {
+            world.set_clock(&nodes[0], time);
+            let began = Instant::now();
+            assert_eq!(tally(&nodes[1]).add(1).await, Ok(sum));
+            assert!(began.elapsed() < SECOND / 10);
+            sleep(3 * SECOND).await;
+        }
+
+        Absence::Pause.begin(&world, &nodes).await;
+        tally(&nodes[1]).add(100).await.unwrap();
+        world.set_clock(&nodes[0], world.now() - 2 * hour);
+        let own = tally(&nodes[0]);
+        let waiting = world.spawn(world.on(&nodes[0], async move { own.add(1).await }));
+        world.resume(&nodes[0]);
+        assert_eq!(waiting.await.unwrap(), Some(Ok(101)));
+    });
+}
+
+/// Sequence: the first standby stood still while the owner was killed, so the second one took over. On waking, the first saw the
+/// death before the successor's claim, and started a second instance.
+#[test]
+fn a_standby_that_has_stood_still_does_not_hurry_after_a_death() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 3, false).await;
+        let next = nodes[0].names().standbys().remove(0).next;
+        let node_of = |pid: &AnyPid| nodes.iter().find(|node| node.name() == pid.node()).unwrap();
+        let (first, second) = (node_of(&next[0]), node_of(&next[1]));
+
+        // The claim is still on its way when the first standby wakes.
+        world.delay(first, second, SECOND / 2..=SECOND / 2);
+        world.pause(first);
+        world.kill(&nodes[0]);
+        sleep(2 * SECOND + SECOND / 5).await;
+        let successor = tally(second).pid().await.unwrap();
+        world.resume(first);
+
+        sleep(SECOND / 5).await;
+        assert_eq!(first.names().whereis("tally").filter(AnyPid::is_local), None);
+        sleep(5 * SECOND).await;
+        assert_eq!(first.names().whereis("tally").as_ref(), Some(successor.any()));
+    });
+}
+
+/// Sequence: the session between two standbys ended just before the owner was killed, so each took itself for the only one.
+#[test]
+fn standbys_that_have_just_lost_each_other_do_not_hurry_after_a_death() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 3, false).await;
+        world.reset(&nodes[1], &nodes[2]);
+        world.kill(&nodes[0]);
+
+        let owns = |node: &Node| node.names().whereis("tally").is_some_and(|pid| pid.is_local());
+        for _ in 0..300 {
+            assert!(!(owns(&nodes[1]) && owns(&nodes[2])));
+            sleep(SECOND / 200).await;
+        }
+        assert!(owns(&nodes[1]) || owns(&nodes[2]));
+    });
+}
+
+struct Numbers {
+    last: u64,
+    table: Table<String, u64>,
+}
+
+#[actor(name = "pauses.numbers")]
+impl Numbers {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        let table = cx.node().open_table::<String, u64>("numbers").await?;
+        Ok(Self { last: table.get("last")?.unwrap_or(0), table })
+    }
+
+    #[call]
+    async fn next(&mut self) -> u64 {
+        self.last += 1;
+        self.table.put("last", &self.last).await.unwrap();
+        self.last
+    }
+}
+
+/// Sequence: the successor read its local replica before that had learned that the last write was committed.
+#[test]
+fn the_successor_of_a_killed_singleton_finds_its_last_write_in_the_local_replica() {
+    for killed in 0..3 {
+        simulate(async |world| {
+            let mut nodes = Vec::from(starlings_fixtures::world::three_voters(&world).await);
+            nodes.swap(0, killed);
+            for node in &nodes {
+                let child = spec::<Numbers>(()).cluster_name("numbers");
+                Supervisor::one_for_one().child(child).start(node).await.unwrap();
+                sleep(2 * SECOND).await;
+            }
+
+            assert_eq!(nodes[0].names().get::<Numbers>("numbers").next().await, Ok(1));
+            world.kill(&nodes[0]);
+            sleep(3 * SECOND).await;
+            assert_eq!(nodes[1].names().get::<Numbers>("numbers").next().await, Ok(2));
+        });
+    }
+}
