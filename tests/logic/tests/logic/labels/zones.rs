@@ -79,7 +79,8 @@ async fn fill(caller: &Node, node: &Node) {
     }
 }
 
-// promise: group.zone: `SameZone` sends no message to another zone while the caller's zone has a serving member with room.
+// promise: group.zone: `SameZone` sends no message to another zone while the caller's zone has a serving member that
+// has room, and at which no call has waited for a tenth of its timeout.
 #[test]
 fn no_call_crosses_while_the_zone_has_a_member_with_room() {
     simulate(async |world| {
@@ -143,6 +144,25 @@ fn calls_continue_when_the_workers_of_the_zone_are_cut_off() {
         world.heal();
         sleep(secs(30)).await;
         assert_eq!(answers(&zones.caller).await, IN_A);
+    });
+}
+
+#[test]
+fn calls_leave_the_zone_while_one_waits_there_for_too_long() {
+    simulate(async |world| {
+        let [caller, near] = labelled(&world, ["caller", "a1"], &[("zone", "a")]).await;
+        let [far] = labelled(&world, ["b1"], &[("zone", "b")]).await;
+        let worker = add_worker(&near).await;
+        add_worker(&far).await;
+        sleep(secs(1)).await;
+
+        worker.stall(3).unwrap();
+        let waiting = pool(&caller).place().timeout(secs(5)).send();
+        sleep(ms(600)).await;
+        assert_eq!(pool(&caller).place().await.unwrap(), "b1");
+
+        assert_eq!(waiting.await.unwrap(), "a1");
+        assert_eq!(answers(&caller).await, "a1:60");
     });
 }
 
