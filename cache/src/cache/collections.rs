@@ -169,6 +169,43 @@ impl<V: Serialize + DeserializeOwned> CacheMap<V> {
         self.cache.write(&self.key(field), &value, form, Some(ttl))
     }
 
+    /// Sets a field, unless it holds this version or a higher one. Returns `false` if it does, and then writes nothing.
+    ///
+    /// Each field has its own version, and the rules of [`Cache::put_versioned`] apply to it.
+    ///
+    /// ```
+    /// # fn f(cache: &starlings_cache::Cache) -> Result<(), starlings_cache::CacheError> {
+    /// let scores = cache.map::<u32>("scores");
+    /// assert!(scores.put_versioned("ada", 8, &120)?);
+    /// assert!(!scores.put_versioned("ada", 7, &90)?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The same as [`Cache::put_versioned`].
+    pub fn put_versioned(&self, field: &str, version: u64, value: &V) -> Result<bool, CacheError> {
+        let (value, form) = self.cache.encode(value)?;
+        let put = Put { value: &value, form, ttl: None };
+        self.cache.write_versioned(&self.key(field), version, &put)
+    }
+
+    /// Like [`CacheMap::put_versioned`], but the field expires after `ttl`, as with [`Cache::put_versioned_with_ttl`].
+    ///
+    /// # Errors
+    /// The same as [`Cache::put_versioned`].
+    pub fn put_versioned_with_ttl(
+        &self,
+        field: &str,
+        version: u64,
+        value: &V,
+        ttl: Duration,
+    ) -> Result<bool, CacheError> {
+        let (value, form) = self.cache.encode(value)?;
+        let put = Put { value: &value, form, ttl: Some(ttl) };
+        self.cache.write_versioned(&self.key(field), version, &put)
+    }
+
     /// The value of a field.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ use std::time::Duration;
 use starlings_runtime::ordered::OrdMap;
 
 use super::changes::{Change, Changes};
+use super::clock::Stamp;
 use super::context::{CausalContext, Gone};
 use super::entry::Dot;
 use super::replicas::{ReplicaId, Replicas};
@@ -42,8 +43,10 @@ pub struct Unsaved {
 pub struct Saved<'a> {
     /// The identity of the write, using the replica indices that were saved with it.
     pub dot: Dot,
-    /// See [`Stamp`](super::clock::Stamp).
+    /// See [`Stamp`].
     pub stamp: u64,
+    /// See [`Entry::renews`](super::entry::Entry::renews).
+    pub renews: Option<Stamp>,
     /// The type tag of the value.
     pub form: u64,
     /// The remaining time to live.

@@ -13,6 +13,7 @@
 //! | a replica reports truthfully that it is synced, confirmed or safe to close | promises `cache.ready`, `cache.confirm` | `cache_answers` |
 //! | each increment counts once, until it is removed | promise `cache.types` | `cache_counters` |
 //! | a loaded value is not older than the latest removal | promise `cache.load` | `cache_loads` |
+//! | a renewal changes no value, revives no key and loses none | promise `cache.renewal` | `cache_renewals` |
 //! | replaying events yields the map; a node reads its own writes | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
 //! | a child has one instance among connected nodes, and shards are balanced | promises `keyed.one`, `keyed.even` | `single_instance` |
 //! | handoff state is read by another instance | promises `handoff.kept`, `handoff.merged` | `values_kept` |
@@ -23,6 +24,7 @@ pub mod cache_answers;
 pub mod cache_counters;
 pub mod cache_events;
 pub mod cache_loads;
+pub mod cache_renewals;
 pub mod cache_truth;
 pub mod conflict_once;
 pub mod monitor_replay;

@@ -1,8 +1,10 @@
 //! Caches as programs use them, on several nodes.
 
 mod lifecycle;
+mod renewals;
 mod sets;
 mod versions;
+mod waking;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

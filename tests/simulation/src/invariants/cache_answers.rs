@@ -73,7 +73,8 @@ impl CacheAnswers {
                     }
                 }
                 Event::Kept(kept) => self.removed.extend(kept.iter().cloned()),
-                Event::Changed { .. } | Event::Counted(_) | Event::Reopened => {}
+                Event::Changed { .. } | Event::Counted(_) | Event::PutAnew(_) | Event::Reopened => {
+                }
             }
         }
         let now = self.keys.iter().flat_map(|key| node.held(key).into_keys());

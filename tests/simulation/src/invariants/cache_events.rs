@@ -50,7 +50,7 @@ impl Invariant<Node> for CacheEvents {
                 Event::Acted(Act { key, added: None, .. }) if node.get(key).is_some() => {
                     return Err(format!("removal of {key:?} does not show"));
                 }
-                Event::Acted(_) | Event::Counted(_) | Event::Kept(_) => {}
+                Event::Acted(_) | Event::Counted(_) | Event::Kept(_) | Event::PutAnew(_) => {}
                 Event::Reopened => view.clear(),
             }
         }

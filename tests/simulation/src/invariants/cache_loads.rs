@@ -62,7 +62,8 @@ impl Invariant<Node> for CacheLoads {
                 }
                 Event::Reopened => self.has_lost |= !is_first,
                 Event::Kept(_) => self.has_lost = true,
-                Event::Acted(_) | Event::Changed { .. } | Event::Counted(_) => {}
+                Event::Acted(_) | Event::Changed { .. } | Event::Counted(_) | Event::PutAnew(_) => {
+                }
             }
         }
         Ok(())

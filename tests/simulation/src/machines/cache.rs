@@ -43,6 +43,8 @@ pub enum Command {
     PutLarge(Text, usize),
     /// Sets a key with this version.
     PutVersioned(Text, u64),
+    /// Gives the value of a key a new time to live, or none.
+    Renew(Text, Option<Duration>),
     /// Removes a key.
     Remove(Text),
     /// Adds to a counter.
@@ -91,6 +93,8 @@ pub enum Event {
     Acted(Act),
     /// The value of a counter after [`Command::CountFor`].
     Counted(i64),
+    /// A renewal has put this value anew, because the value had outlived a removal or a replacement.
+    PutAnew(Text),
     /// The replica has kept these writes, because it cannot tell whether they were removed.
     Kept(Vec<Name>),
     /// The cache was opened and is empty. `Changed` events for its initial entries follow.
@@ -138,6 +142,8 @@ pub struct Node {
     loads: Vec<Loading>,
     /// Whether the cache's initial entries have been reported as events.
     is_announced: bool,
+    /// If the cache was opened on a starting node: when that node has met its peers.
+    meets_peers_at: Option<Duration>,
     /// Whether the cache is being closed.
     pub is_leaving: bool,
     /// The size of all messages that the node has sent.
@@ -186,7 +192,10 @@ impl Disk {
             let (stamp, form, dot) = (entry.stamp().0, entry.form(), *dot);
             let left = entry.end().map(|end| end.saturating_sub(now));
             let (key, value) = (entry.key(), entry.value());
-            cache.restore_write(now, &Saved { dot, stamp, form, left, key, value });
+            cache.restore_write(
+                now,
+                &Saved { dot, stamp, renews: entry.renews(), form, left, key, value },
+            );
         }
         Some(cache)
     }
@@ -360,6 +369,21 @@ impl Node {
         Act { put: Some((value, ttl.map(|ttl| self.now + ttl))), ..act }
     }
 
+    fn renew(&mut self, key: &str, ttl: Option<Duration>, outputs: &mut Outputs) {
+        let (before, number) = (self.get(key), self.cache.number());
+        let is_renewed =
+            self.act(outputs, |cache, now, outbox| cache.renew(now, key.as_bytes(), ttl, outbox));
+        assert_eq!(is_renewed, before.is_some());
+
+        let Some(value) = before else {
+            return assert_eq!(self.cache.number(), number, "a missing key must not be written");
+        };
+        assert!(self.get(key).is_none_or(|after| after == value));
+        if !self.held(key).values().any(|write| write.renews().is_some()) {
+            outputs.push(Output::Event(Event::PutAnew(value)));
+        }
+    }
+
     fn count(&mut self, key: &str, added: u32, outputs: &mut Outputs) -> Act {
         let act = self.write(key.to_owned(), outputs, |cache, now, outbox| {
             let sum = cache.count(now, key.as_bytes(), added.into(), None, outbox);
@@ -446,6 +470,7 @@ impl Node {
                 });
                 Some(act)
             }
+            Command::Renew(key, ttl) => self.set(|node| node.renew(&key, ttl, outputs)),
             Command::Count(key, added) => Some(self.count(&key, added, outputs)),
             Command::CountFor(key, ttl) => {
                 self.count_for(&key, ttl, outputs);
@@ -505,6 +530,7 @@ impl Node {
     fn reopened(&mut self, outputs: &mut Outputs) {
         self.loads.clear();
         self.is_leaving = false;
+        self.choose_start();
         self.act(outputs, |cache, now, _| cache.note_time(now));
         self.announce(outputs);
         if let Some(entries) = self.limit {
@@ -512,6 +538,16 @@ impl Node {
         }
         for peer in self.up.clone() {
             self.on_up(peer, outputs);
+        }
+    }
+
+    /// Opens every other cache as on a starting node, whose peers skip the replica during its first copy.
+    fn choose_start(&mut self) {
+        self.meets_peers_at = None;
+        if self.random.chance(500) {
+            self.cache.begin_first_copy();
+            let search = self.random.between(Duration::ZERO, Duration::from_secs(5));
+            self.meets_peers_at = Some(self.now + search);
         }
     }
 
@@ -555,6 +591,7 @@ impl Machine for Node {
             up: BTreeSet::new(),
             loads: Vec::new(),
             is_announced: false,
+            meets_peers_at: None,
             is_leaving: false,
             sent_bytes: 0,
         }
@@ -577,8 +614,12 @@ impl Machine for Node {
     fn handle(&mut self, at: Duration, input: InputOf<Self>, outputs: &mut Outputs) {
         self.now = at;
         if !std::mem::replace(&mut self.is_announced, true) {
+            self.choose_start();
             self.act(outputs, |cache, now, _| cache.note_time(now));
             self.announce(outputs);
+        }
+        if self.meets_peers_at.take_if(|due| *due <= at).is_some() {
+            self.cache.on_peers_met(at);
         }
         match input {
             Input::Command(command) => self.on_command(command, outputs),
@@ -608,7 +649,8 @@ impl Machine for Node {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        self.cache.deadline().filter(|_| self.serves)
+        let deadline = self.cache.deadline().filter(|_| self.serves);
+        deadline.into_iter().chain(self.meets_peers_at).min()
     }
 
     fn dump(&self) -> String {

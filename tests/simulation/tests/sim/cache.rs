@@ -11,6 +11,7 @@ use starlings_simulation::invariants::cache_answers::CacheAnswers;
 use starlings_simulation::invariants::cache_counters::CacheCounters;
 use starlings_simulation::invariants::cache_events::CacheEvents;
 use starlings_simulation::invariants::cache_loads::CacheLoads;
+use starlings_simulation::invariants::cache_renewals::CacheRenewals;
 use starlings_simulation::invariants::cache_truth::CacheTruth;
 use starlings_simulation::machines::cache::{Command, Node};
 use starlings_simulation::world::{Identity, NetworkConditions, Random, World};
@@ -116,6 +117,21 @@ impl Programs {
         }
     }
 
+    /// Renews a key on one node, or changes it while other nodes may be renewing it.
+    fn use_session(&mut self, world: &mut World<Node>, node: usize) {
+        let random = &mut self.random;
+        let session = CacheRenewals::SESSIONS[random.index(2)].to_owned();
+        let ttl = random.chance(700).then(|| Duration::from_millis(1 + random.below(20_000)));
+        let command = match random.below(20) {
+            0..3 => Command::Put(session, ttl),
+            3..5 => Command::Remove(session),
+            5..7 => Command::Put(CacheRenewals::LASTING.to_owned(), None),
+            7..11 => Command::Renew(CacheRenewals::LASTING.to_owned(), None),
+            _ => Command::Renew(session, ttl),
+        };
+        world.command(node, command);
+    }
+
     fn load(&mut self, world: &mut World<Node>, node: usize) {
         if self.random.chance(300) {
             let key = key("e", self.random.below(LOADED));
@@ -176,6 +192,9 @@ impl Users<Node> for Programs {
             come_and_go(random, world);
         }
         self.act(world, random.index(len));
+        for _ in 0..random.below(4) {
+            self.use_session(world, random.index(len));
+        }
         // Some timeouts take minutes and some a day. Simulate a day only in small clusters, which send few messages.
         match random.below(1000) {
             0 if len < 4 => {
@@ -206,6 +225,7 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
     world.check(CacheTruth::new(watched.chain(bulk).collect()));
     world.check(CacheCounters::new((0..COUNTERS).map(|number| key("c", number)).collect()));
     world.check(CacheLoads::new("d".to_owned()));
+    world.check(CacheRenewals::default());
     world.check(CacheEvents::default());
     world.check(CacheAgreement::default());
     if weather_is_ordered {
@@ -236,6 +256,7 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
 // promise: cache.converge
 // promise: cache.kept
 // promise: cache.watch
+// promise: cache.renewal
 #[test]
 fn cache_with_two_seeds() {
     run("cache_lossy", 1, NetworkConditions::lossy);

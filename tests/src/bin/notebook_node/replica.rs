@@ -17,7 +17,7 @@ use starlings_tests::trio::Failure;
 
 pub(crate) const NAME: &str = "numbers";
 
-/// The pages are so large together that a new replica reports its first copy.
+/// The pages are so large together that a new replica needs several batches for its first copy.
 const PAGES: u64 = 32;
 const PAGE_BYTES: usize = 16 << 10;
 

@@ -126,3 +126,22 @@ async fn versioned_writes_are_read_with_their_versions() {
         node.shutdown().await;
     }
 }
+
+/// The file of node `a`, as release 0.2.0 wrote it after `set_ttl` and `clear_ttl`.
+const RENEWED: &[u8] = include_bytes!("format-2-renewed.redb");
+
+// promise: cache.durable
+#[tokio::test(flavor = "multi_thread")]
+async fn renewed_entries_are_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c.redb");
+    std::fs::write(&file, RENEWED).unwrap();
+    let node = start(&MemoryNetwork::default(), "a").await;
+    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
+
+    assert_eq!(cache.keys(), ["cleared", "plain", "renewed"]);
+    for (key, value) in [("cleared", "twice"), ("plain", "kept"), ("renewed", "once")] {
+        assert_eq!(cache.get(key), Ok(Some(value.to_owned())));
+    }
+    node.shutdown().await;
+}

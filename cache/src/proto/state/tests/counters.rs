@@ -36,8 +36,15 @@ impl Net {
                 state.store.replicas_mut().add(&ReplicaId { instance: instance("old"), start });
             let bytes = Share { begun: 1, added, ..Share::default() }.to_bytes(Period::NONE);
             let dot = Dot { replica, number: 1 };
-            let saved =
-                Saved { dot, stamp: start, form: SHARE, left, key: b"k", value: &bytes[..32] };
+            let saved = Saved {
+                dot,
+                stamp: start,
+                renews: None,
+                form: SHARE,
+                left,
+                key: b"k",
+                value: &bytes[..32],
+            };
             state.restore_write(now.at, &saved);
         });
     }

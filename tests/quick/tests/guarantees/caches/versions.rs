@@ -88,3 +88,30 @@ async fn a_versioned_write_is_refused_where_its_version_would_not_decide() {
         assert_eq!(limited.await.unwrap().put_versioned("k", 1, &1), refused(PutError::Limited));
     }
 }
+
+// promise: cache.version
+#[test]
+fn each_field_of_a_map_has_its_own_version() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let caches = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        let [here, there] = caches.each_ref().map(|cache| cache.map::<u32>("scores"));
+        assert_eq!(here.put_versioned("ada", 8, &80), Ok(true));
+        assert_eq!(here.put_versioned("ada", 8, &81), Ok(false));
+        assert_eq!(there.put_versioned("ada", 7, &70), Ok(true));
+        assert_eq!(there.put_versioned_with_ttl("bob", 1, &10, secs(60)), Ok(true));
+        for cache in &caches {
+            cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        }
+
+        for map in [&here, &there] {
+            assert_eq!(map.fields(), Ok(vec![("ada".to_owned(), 80), ("bob".to_owned(), 10)]));
+        }
+        sleep(secs(61)).await;
+        assert_eq!(here.get("bob"), Ok(None));
+
+        here.put("eve", &1).unwrap();
+        let refused = Err(CacheError::Refused(PutError::Unversioned));
+        assert_eq!(here.put_versioned("eve", 1, &2), refused);
+    });
+}

@@ -1,0 +1,151 @@
+//! `set_ttl` and `clear_ttl`, while other nodes change the same key.
+
+use std::time::Duration;
+
+use starlings::caches::Confirm;
+use starlings::prelude::*;
+use starlings_fixtures::world::{cut_off, heal, mesh, simulate};
+use starlings_fixtures::{DEADLINE, secs};
+use tokio::time::sleep;
+
+const KEY: &str = "session";
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// One node writes the key with `first`. During a partition it runs `change`, and the other node renews the key before and
+/// after that. Checks the value that both nodes end with.
+fn assert_outcome(first: fn(&Cache), change: impl AsyncFn(&Cache), expected: Option<u32>) {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        first(&here);
+        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+
+        cut_off(&world, &nodes[1]).await;
+        assert_eq!(there.set_ttl(KEY, HOUR), Ok(true));
+        change(&here).await;
+        sleep(secs(1)).await;
+        assert_eq!(there.clear_ttl(KEY), Ok(true));
+
+        heal(&world).await;
+        for cache in [&there, &here] {
+            cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        }
+        assert_eq!([here.get(KEY), there.get(KEY)], [Ok(expected), Ok(expected)]);
+    });
+}
+
+fn log_in(cache: &Cache) {
+    cache.put_with_ttl(KEY, &1_u32, secs(20)).unwrap();
+}
+
+// promise: cache.renewal
+#[test]
+fn a_renewal_changes_no_value() {
+    assert_outcome(log_in, async |cache| cache.put(KEY, &2_u32).unwrap(), Some(2));
+}
+
+// promise: cache.renewal
+#[test]
+fn a_renewal_revives_no_key() {
+    assert_outcome(log_in, async |cache| assert!(cache.remove(KEY)), None);
+    assert_outcome(log_in, async |cache| assert!(cache.set_ttl(KEY, secs(0)).unwrap()), None);
+}
+
+// promise: cache.renewal
+#[test]
+fn a_renewal_loses_to_a_replacement_that_has_expired() {
+    let revoke = async |cache: &Cache| {
+        cache.put_with_ttl(KEY, &2_u32, secs(1)).unwrap();
+        sleep(secs(2)).await;
+    };
+    assert_outcome(log_in, revoke, None);
+}
+
+#[test]
+fn a_renewal_loses_to_a_removal_on_a_node_where_the_value_had_expired() {
+    let log_out_late = async |cache: &Cache| {
+        sleep(secs(30)).await;
+        assert!(!cache.remove(KEY));
+    };
+    assert_outcome(log_in, log_out_late, None);
+}
+
+#[test]
+fn a_value_that_is_renewed_on_one_side_outlasts_its_expiry_on_the_other() {
+    assert_outcome(log_in, async |_| sleep(secs(30)).await, Some(1));
+
+    let put_again = async |cache: &Cache| {
+        log_in(cache);
+        sleep(secs(30)).await;
+    };
+    assert_outcome(log_in, put_again, Some(1));
+}
+
+// promise: cache.renewal
+#[test]
+fn a_renewed_version_loses_to_a_higher_one() {
+    let first = |cache: &Cache| assert_eq!(cache.put_versioned(KEY, 1, &1_u32), Ok(true));
+    let second = async |cache: &Cache| assert_eq!(cache.put_versioned(KEY, 2, &2_u32), Ok(true));
+    assert_outcome(first, second, Some(2));
+}
+
+/// Sequence: one node renews an old session and removes it. Before that, the other has put a new session, and renewed it.
+#[test]
+fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        log_in(&here);
+        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+
+        cut_off(&world, &nodes[1]).await;
+        there.put(KEY, &2_u32).unwrap();
+        there.set_ttl(KEY, HOUR).unwrap();
+        sleep(secs(1)).await;
+        here.set_ttl(KEY, HOUR).unwrap();
+        assert!(here.remove(KEY));
+
+        heal(&world).await;
+        there.confirm(Confirm::All, DEADLINE).await.unwrap();
+        assert_eq!(here.get(KEY), Ok(Some(2_u32)));
+    });
+}
+
+/// Sequence: a node whose clock is ahead puts a key and removes it. A new node, which learns of neither, uses the key again.
+#[test]
+fn a_removal_does_not_void_the_renewals_of_a_later_put_with_an_earlier_clock() {
+    simulate(async |world| {
+        let [a] = mesh(&world, ["a"], |builder| builder.cache("c")).await;
+        let here = a.cache("c").unwrap();
+        world.set_clock(&a, world.now() + HOUR);
+        log_in(&here);
+        assert!(here.remove(KEY));
+
+        let [b] = mesh(&world, ["b"], |builder| builder.cache("c")).await;
+        let there = b.cache("c").unwrap();
+        there.put(KEY, &2_u32).unwrap();
+        for _ in 0..3 {
+            there.confirm(Confirm::All, DEADLINE).await.unwrap();
+            assert_eq!(here.get(KEY), Ok(Some(2_u32)));
+            assert_eq!(there.set_ttl(KEY, HOUR), Ok(true));
+        }
+    });
+}
+
+#[test]
+fn a_renewal_of_a_missing_key_writes_nothing() {
+    simulate(async |world| {
+        let [a, _b] = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let cache = a.cache("c").unwrap();
+        cache.put_with_ttl("expired", &1, secs(1)).unwrap();
+        sleep(secs(5)).await;
+        let before = cache.stats();
+
+        for key in ["expired", "unknown", ""] {
+            assert_eq!(cache.set_ttl(key, HOUR), Ok(false));
+            assert_eq!(cache.set_ttl(key, Duration::ZERO), Ok(false));
+            assert_eq!(cache.clear_ttl(key), Ok(false));
+        }
+        assert_eq!(cache.stats(), before);
+    });
+}
