@@ -23,10 +23,11 @@ mod unprocessed;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use starlings_runtime::service::Platform;
 use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
 use tokio::time::Instant;
@@ -73,6 +74,8 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     watched_actors: WatchedActors,
     /// Lets the node's reports describe the machine while its lock is busy.
     last_answers: LastAnswers,
+    /// Whether the reader of a lane has given up waiting for the machine's lock, and the server has not run since.
+    is_occupied: AtomicBool,
 }
 
 /// Shows only the name, because the state of a service can be huge.
@@ -101,6 +104,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             server_runs: Runs::default(),
             watched_actors: WatchedActors::default(),
             last_answers: LastAnswers::default(),
+            is_occupied: AtomicBool::new(false),
         })
     }
 
@@ -266,8 +270,16 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     /// Runs `act` on the machine, and performs all its outputs.
     fn step<T>(&self, act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T) -> T {
+        self.step_locked(self.machine.lock(), act)
+    }
+
+    #[inline]
+    fn step_locked<T>(
+        &self,
+        mut machine: MutexGuard<'_, M>,
+        act: impl FnOnce(&mut M, Duration, &mut Vec<Output<M::Event>>) -> T,
+    ) -> T {
         let mut outbox = Vec::new();
-        let mut machine = self.machine.lock();
         let result = act(&mut machine, self.now(), &mut outbox);
         let batches = self.perform(&mut machine, outbox);
         drop(machine);

@@ -140,6 +140,7 @@ pub fn envelopes(
         Header::Returned { back, method: MethodKey([1; 8]) },
         Header::Flush { call },
         Header::Farewell { call },
+        Header::Ahead { service: "starlings.groups/default".to_owned() },
         Header::Stopping { has_actors: true },
         Header::Cancel { call },
         Header::HandlerError { call, error: CallError::NoProc },

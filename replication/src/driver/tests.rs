@@ -77,6 +77,21 @@ fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
     assert_eq!(answers(), (true, false, false, true, 1));
 }
 
+/// Sequence: a program lists a million names. Meanwhile, changes arrive ahead of each of many messages.
+#[tokio::test]
+async fn a_long_operation_delays_the_reader_of_a_lane_only_once() {
+    let node = NodeParts::new(instance("a@h")).start();
+    let driver = Driver::new(&node, "calm".to_owned(), 1, Calm, Quiet);
+    let message = crate::proto::batch::Message { number: 63, is_required: false, body: &[] };
+
+    let began = Instant::now();
+    driver.read(|_| (0..1000).for_each(|_| driver.receive_ahead(&instance("b@h"), message)));
+    assert!(began.elapsed() < Duration::from_secs(10));
+
+    driver.run_due_work();
+    assert!(!driver.is_occupied.load(std::sync::atomic::Ordering::Relaxed));
+}
+
 /// Sequence: a waiter asks whether the service is ready while a reader holds the lock. Nothing changes afterwards.
 #[tokio::test(start_paused = true)]
 async fn a_waiter_that_finds_the_machine_busy_asks_again() {

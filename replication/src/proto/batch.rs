@@ -146,6 +146,33 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Appends encoded fields after a varint of their length plus `bias`. Short fields need no allocation.
+pub(super) fn put_encoded(out: &mut Vec<u8>, fields: &impl Serialize, bias: u64) {
+    let at = out.len();
+    out.push(0);
+    if postcard::to_extend(fields, Appending(out)).is_err() {
+        out.truncate(at + 1);
+    }
+
+    let number = (out.len() - at - 1) as u64 + bias;
+    if let (Ok(short @ ..0x80), Some(first)) = (u8::try_from(number), out.get_mut(at)) {
+        *first = short;
+    } else {
+        let mut varint = Vec::new();
+        put_number(&mut varint, number);
+        out.splice(at..=at, varint);
+    }
+}
+
+/// Lets postcard append to a buffer that it does not own.
+struct Appending<'a>(&'a mut Vec<u8>);
+
+impl Extend<u8> for Appending<'_> {
+    fn extend<I: IntoIterator<Item = u8>>(&mut self, bytes: I) {
+        self.0.extend(bytes);
+    }
+}
+
 /// Takes a varint off the front.
 pub fn take_number(rest: &mut &[u8]) -> Option<u64> {
     let (number, remaining) = postcard::take_from_bytes(rest).ok()?;

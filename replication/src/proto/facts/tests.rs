@@ -7,6 +7,7 @@ use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::{COPY_BYTES_MAX, Changed, FACTS_BYTES_MAX, Facts, Outbox, SLICE, TooManyFacts};
 use crate::proto::batch;
+use crate::proto::feed::CHANGES_AHEAD;
 use crate::proto::{Input, Output};
 
 const NOW: Duration = Duration::ZERO;
@@ -144,4 +145,31 @@ fn a_copy_leaves_out_what_is_beyond_its_bytes() {
     assert!(!is_held(room, large.clone()), "the earlier value is dropped too");
     assert!(!is_held(0, None));
     assert!(is_held(room + 1, large));
+}
+
+/// Sequence: one batch is lost, and the next reveals the gap. Then all changes arrive ahead of a message.
+#[test]
+fn changes_that_are_sent_ahead_end_the_report_of_a_gap() {
+    let (mut a, mut b) = (Facts::new(home("a@h")), Facts::new(home("b@h")));
+    a.record_recent();
+    up(&mut a, "b@h");
+    up(&mut b, "a@h");
+    pass(&mut a, &mut b);
+    a.put(1, Some(1)).unwrap();
+    a.handle(NOW, &Input::Elapsed, &mut Vec::new());
+    a.put(2, Some(2)).unwrap();
+    a.put(1, Some(3)).unwrap();
+    assert_eq!(pass(&mut a, &mut b).1, [0; 0]);
+
+    let body = [&[0], &a.recent_mut().unwrap().bytes[..]].concat();
+    let message = batch::Message { number: CHANGES_AHEAD, is_required: false, body: &body };
+    let input = Input::Received { from: a.me().instance(), message };
+    let changes = b.changes::<()>(NOW, &input, &mut Vec::new());
+    let changes: Vec<_> = changes.iter().map(|changed| (changed.key, changed.value)).collect();
+    assert_eq!(changes, [(2, Some(2)), (1, Some(3))]);
+    assert!(b.changes::<()>(NOW, &input, &mut Vec::new()).is_empty());
+
+    pass(&mut b, &mut a);
+    pass(&mut a, &mut b);
+    assert_eq!(b.deadline(), None);
 }

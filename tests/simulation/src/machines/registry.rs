@@ -8,8 +8,12 @@ use bytes::Bytes;
 use starlings_registry::proto::groups::{self, Change, Group, MonitorId};
 use starlings_registry::proto::names::{self, Fact, NameError, Newest};
 use starlings_registry::{Key, Metadata};
+use starlings_replication::AheadLog;
+use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
+use starlings_replication::proto::feed::CHANGES_AHEAD;
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_runtime::service::Ahead;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
@@ -49,6 +53,8 @@ pub enum Command {
     Monitor(Option<Key>),
     /// Removes a monitor.
     Demonitor(MonitorId),
+    /// The program sends a message to a peer, so the changes that the session has not carried are sent ahead on two lanes.
+    SendAhead(NodeInstance),
     /// Stops or restarts the servers of both services. While they are stopped, incoming messages are lost and nothing is
     /// sent.
     Serve(bool),
@@ -135,6 +141,11 @@ pub struct Node {
     pub up: BTreeSet<NodeInstance>,
     /// The ground truth: how often each local actor has joined each group, minus how often it has left.
     pub joins: BTreeMap<(Key, u64), u32>,
+    ahead: Arc<Ahead>,
+    groups_log: AheadLog,
+    names_log: AheadLog,
+    /// How far each session has carried the logs.
+    carried: BTreeMap<NodeInstance, Vec<u64>>,
 }
 
 type Outputs = Vec<OutputOf<Node>>;
@@ -183,6 +194,7 @@ impl Node {
     ) {
         let mut outbox = Vec::new();
         act(&mut self.groups, &mut outbox);
+        self.groups_log.update(self.groups.facts_mut());
         for output in outbox {
             match output.event::<()>() {
                 Ok(groups::Event::Opened(group, members)) => {
@@ -206,6 +218,7 @@ impl Node {
     ) {
         let mut outbox = Vec::new();
         act(&mut self.names, &mut outbox);
+        self.names_log.update(self.names.facts_mut());
         for output in outbox {
             let event = match output.event::<()>() {
                 Ok(names::Event::Changed { name, owner, .. }) => {
@@ -247,6 +260,18 @@ impl Node {
             }
             KitOutput::Refuse { why, .. } => panic!("a message is not understood: {why}"),
             KitOutput::Event(()) => {}
+        }
+    }
+
+    fn send_ahead(&mut self, to: &NodeInstance, outputs: &mut Outputs) {
+        let Some(carried) = self.carried.get_mut(to) else { return };
+        for (service, payload) in self.ahead.take_due(to, carried) {
+            let service = if service == "groups" { Service::Groups } else { Service::Names };
+            let mut batch = Batch::default();
+            batch.push(CHANGES_AHEAD, Need::Optional, &payload);
+
+            let send = Output::Send { to: to.clone(), message: (service, batch.into_bytes()) };
+            outputs.extend([send.clone(), send]);
         }
     }
 
@@ -333,6 +358,7 @@ impl Node {
             Command::Demonitor(id) => {
                 said = self.groups.demonitor(id).then_some(Event::Demonitored(id));
             }
+            Command::SendAhead(to) => self.send_ahead(&to, outputs),
             Command::Serve(serves) => self.serves = serves,
             Command::Refuse(permille) => self.refuses_permille = permille,
         }
@@ -391,7 +417,10 @@ impl Node {
         outputs: &mut Outputs,
     ) {
         for message in batch::read(bytes).expect("a batch") {
-            self.handle_both(now, *service, &KitInput::Received { from, message }, outputs);
+            // Changes that were sent ahead do not pass through the server.
+            if self.serves || message.number == CHANGES_AHEAD {
+                self.handle_both(now, *service, &KitInput::Received { from, message }, outputs);
+            }
         }
     }
 }
@@ -405,10 +434,18 @@ impl Machine for Node {
         let me = AnyPid::unbound(me, 0);
         let mut groups = groups::State::new(me.clone());
         let view = groups.monitor(None, me.clone(), &mut Vec::new()).expect("the first monitor").0;
-        let (table, owners, actors, up, joins) = Default::default();
+        let mut names = names::State::new(me.clone());
+        groups.facts_mut().record_recent();
+        names.facts_mut().record_recent();
+
+        let (table, owners, actors, up, joins, ahead, carried) = Default::default();
         Self {
             groups,
-            names: names::State::new(me.clone()),
+            names,
+            groups_log: AheadLog::new(Arc::clone(&ahead), "groups".to_owned()),
+            names_log: AheadLog::new(Arc::clone(&ahead), "names".to_owned()),
+            ahead,
+            carried,
             me,
             table,
             owners,
@@ -429,11 +466,10 @@ impl Machine for Node {
         self.now = now;
         match input {
             Input::Command(command) => self.on_command(now, command, outputs),
-            Input::Received { from, message } if self.serves => {
-                self.on_message(now, &from, &message, outputs);
-            }
+            Input::Received { from, message } => self.on_message(now, &from, &message, outputs),
             Input::NodeUp(peer) => {
                 self.up.insert(peer.clone());
+                self.carried.insert(peer.clone(), Vec::new());
                 let home = AnyPid::unbound(peer, 0);
                 self.both(
                     now,
@@ -443,10 +479,11 @@ impl Machine for Node {
             }
             Input::NodeDown(peer) => {
                 self.up.remove(&peer);
+                self.carried.remove(&peer);
                 self.both(now, &KitInput::Down(&peer), outputs);
             }
             Input::Elapsed if self.serves => self.both(now, &KitInput::Elapsed, outputs),
-            Input::Received { .. } | Input::Elapsed => {}
+            Input::Elapsed => {}
         }
     }
 

@@ -58,6 +58,16 @@ fn command(random: &mut Random, node: &Node) -> Vec<Command> {
     }]
 }
 
+/// Lets the program of a node send a message to some of its peers.
+fn send_messages(random: &mut Random, world: &mut World<Node>, node: usize) {
+    let peers = world.machine(node).map(|machine| machine.up.clone());
+    for peer in peers.unwrap_or_default() {
+        if random.chance(300) {
+            world.command(node, Command::SendAhead(peer));
+        }
+    }
+}
+
 /// The workload: in each round, one node receives a random command.
 struct Programs;
 
@@ -70,6 +80,7 @@ impl Users<Node> for Programs {
         for command in commands.unwrap_or_default() {
             world.command(node, command);
         }
+        send_messages(random, world, node);
         pause
     }
 
@@ -112,6 +123,7 @@ impl Users<Node> for MixedClaims {
             (Some(actor), _) => Command::RegisterNewest(name, actor),
         };
         world.command(node, command);
+        send_messages(random, world, node);
         pause
     }
 
@@ -214,6 +226,41 @@ fn names_have_one_owner_over_a_third_node() {
         }
     }
     assert!(losses.0.load(Ordering::Relaxed) > 0, "no conflict was ever seen");
+}
+
+/// Goal: the changes that are sent ahead are enough to bring a peer up to date, from wherever its copy is.
+/// Method: from time to time, the sender's own batches are all refused.
+// promise: group.order
+#[test]
+fn changes_that_are_sent_ahead_complete_a_copy() {
+    for seed in seeds(200) {
+        let mut random = Random::new(seed);
+        let conditions = NetworkConditions::sessions(&mut random);
+        let mut world: World<Node> = World::new("changes_that_are_sent_ahead", seed, 2, conditions);
+        world.check(MonitorReplay::default());
+        world.run_for(REST);
+        let peer = world.instance(1).unwrap().clone();
+
+        for _ in 0..100 {
+            let commands = command(&mut random, world.machine(0).unwrap());
+            for command in commands.into_iter().take(50) {
+                world.command(0, command);
+            }
+            world.command(0, Command::Refuse(if random.chance(700) { 1000 } else { 0 }));
+            world.run_for(random.between(Duration::ZERO, Duration::from_millis(20)));
+            if random.chance(300) {
+                world.command(0, Command::Refuse(1000));
+                world.command(0, Command::SendAhead(peer.clone()));
+                world.run_for(Duration::from_secs(5));
+
+                let [here, there] = [0, 1].map(|node| world.machine(node).unwrap());
+                assert!(here.all_names().eq(there.all_names()), "seed {seed}");
+                for group in here.all_groups().chain(there.all_groups()) {
+                    assert_eq!(here.members(group), there.members(group), "seed {seed}");
+                }
+            }
+        }
+    }
 }
 
 /// Counts the actors that lost a name.
