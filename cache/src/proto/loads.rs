@@ -23,13 +23,20 @@ pub struct Load {
     number: u64,
 }
 
+/// The write that stored a loaded value.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Loaded {
+    pub(super) dot: Dot,
+    pub(super) stamp: Stamp,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Loads {
     begun: u64,
     /// The stamp at which each load began, so that any later write is newer. Outdated loads are removed from this map.
     loading: OrdMap<Load, Stamp>,
     /// The latest loaded write of each hash, until all replicas have it.
-    loaded: OrdMap<u64, Dot>,
+    loaded: OrdMap<u64, Loaded>,
     /// The hashes by the numbers of these writes.
     hashes: OrdMap<u64, u64>,
     /// See [`Loads::settle`].
@@ -73,10 +80,10 @@ impl Loads {
         self.loading.extract_if(all, |_, _| true).for_each(drop);
     }
 
-    pub(super) fn on_loaded(&mut self, hash: u64, dot: Dot) {
-        self.hashes.insert(dot.number, hash);
-        if let Some(before) = self.loaded.insert(hash, dot) {
-            self.hashes.remove(&before.number);
+    pub(super) fn on_loaded(&mut self, hash: u64, loaded: Loaded) {
+        self.hashes.insert(loaded.dot.number, hash);
+        if let Some(before) = self.loaded.insert(hash, loaded) {
+            self.hashes.remove(&before.dot.number);
         }
         if self.hashes.len() > LOADED_MAX
             && let Some((_, oldest)) = self.hashes.pop_first()
@@ -87,15 +94,15 @@ impl Loads {
 
     /// Handles the removal of a key with this hash. Returns the loaded write to remove too, if the removal was concurrent
     /// with it.
-    pub(super) fn on_removed(&mut self, hash: u64, gone: Dot) -> Option<Dot> {
+    pub(super) fn on_removed(&mut self, hash: u64, gone: Dot) -> Option<Loaded> {
         self.on_written(hash);
         let loaded = self.loaded.remove(&hash)?;
-        self.hashes.remove(&loaded.number);
-        (loaded != gone).then_some(loaded)
+        self.hashes.remove(&loaded.dot.number);
+        (loaded.dot != gone).then_some(loaded)
     }
 
     /// Handles missed operations, which may have included removals. Returns all loaded writes, which must be removed.
-    pub(super) fn on_missed(&mut self) -> Vec<(u64, Dot)> {
+    pub(super) fn on_missed(&mut self) -> Vec<(u64, Loaded)> {
         self.loading.clear();
         self.hashes.clear();
         std::mem::take(&mut self.loaded).into_iter().collect()

@@ -42,8 +42,9 @@ impl Names {
     /// [`Names::whereis`] shows them on this node. If it lets too many events queue up, it receives [`NameLagged`] instead. The
     /// monitor ends when the actor exits.
     ///
-    /// The loss of the owner's node counts as a release, and a takeover is one event. Other nodes send their changes in batches,
-    /// so a remote owner or a release that lasts only a moment may be skipped.
+    /// The loss of the owner's node counts as a release. A takeover is one event, except that a third node may hear from the old
+    /// owner's node first, and then reports a release too. Other nodes send their changes in batches, so a remote owner or a
+    /// release that lasts only a moment may be skipped.
     ///
     /// ```
     /// use starlings_registry::{NameEvent, NameLagged, NamesError, Registry};

@@ -1,4 +1,4 @@
-//! Finds the members of groups at which this node's calls wait for too long, so that picks which prefer near members pass them over.
+//! Finds the members of groups at which this node's calls wait for too long, so that a pick by zone passes them over.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::error::CallError;
 use crate::node::Node;
 use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
@@ -13,7 +14,7 @@ use crate::pid::AnyPid;
 /// A member is *behind* once a call has waited there for its timeout divided by this.
 const PATIENCE_DIVISOR: u32 = 10;
 
-/// How long a member stays behind after a call to it has timed out.
+/// How long a member stays behind after a call to it has timed out, unless it answers another one.
 /// With the default timeout, a hung member then gets calls for about a fortieth of the time.
 const TIMED_OUT_FOR: Duration = Duration::from_secs(30);
 
@@ -34,7 +35,6 @@ struct WaitsByMember {
 pub(crate) struct Wait {
     all: Arc<Waits>,
     call: (AnyPid, Instant, u64),
-    times_out_at: Instant,
 }
 
 /// Whether a call from this node has waited at a member for a tenth of its timeout, or has lately timed out there.
@@ -57,19 +57,26 @@ impl Wait {
         let call = (member.clone(), now + timeout / PATIENCE_DIVISOR, waits.count);
         waits.calls.insert(call.clone());
         drop(waits);
-        // The member's node may report the timeout a little before this node's timer fires.
-        Self { all, call, times_out_at: now + (timeout - timeout / PATIENCE_DIVISOR) }
+        Self { all, call }
+    }
+
+    pub(crate) fn end(self, answer: Option<&Result<(), CallError>>) {
+        let member = &self.call.0;
+        let timed_out = &mut self.all.0.lock().timed_out;
+        match answer {
+            Some(Ok(())) => drop(timed_out.remove(member)),
+            Some(Err(CallError::Timeout)) => {
+                let now = Instant::now();
+                timed_out.retain(|_, until| now < *until);
+                timed_out.insert(member.clone(), now + TIMED_OUT_FOR);
+            }
+            Some(Err(_)) | None => {}
+        }
     }
 }
 
 impl Drop for Wait {
     fn drop(&mut self) {
-        let now = Instant::now();
-        let mut waits = self.all.0.lock();
-        waits.calls.remove(&self.call);
-        if now >= self.times_out_at {
-            waits.timed_out.retain(|_, until| now < *until);
-            waits.timed_out.insert(self.call.0.clone(), now + TIMED_OUT_FOR);
-        }
+        self.all.0.lock().calls.remove(&self.call);
     }
 }

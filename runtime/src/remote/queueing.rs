@@ -155,6 +155,7 @@ impl Peer {
 
         if let Some(session) = self.session() {
             keys.extend(session.outlet.lane_keys());
+            keys.extend(session.outlet.diverted_keys());
         }
         keys
     }

@@ -89,6 +89,46 @@ fn a_renewed_version_loses_to_a_higher_one() {
     assert_outcome(first, second, Some(2));
 }
 
+/// Sequence: one node reads the database, and the other changes it and invalidates the key. The first renews what it has loaded.
+#[test]
+fn a_renewal_does_not_keep_a_loaded_value_that_was_invalidated() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        let load = async {
+            here.remove(KEY);
+            Ok::<_, std::io::Error>(1_u32)
+        };
+        there.get_or_load(KEY, load).await.unwrap();
+        assert_eq!(there.set_ttl(KEY, HOUR), Ok(true));
+
+        sleep(secs(5)).await;
+        assert_eq!([here.get::<u32>(KEY), there.get(KEY)], [Ok(None), Ok(None)]);
+    });
+}
+
+#[test]
+fn a_removal_on_a_limited_replica_that_joined_late_beats_a_renewal() {
+    simulate(async |world| {
+        let [a] = mesh(&world, ["a"], |builder| builder.cache("c")).await;
+        let full = a.cache("c").unwrap();
+        let keys = Vec::from_iter((0..100).map(|number| format!("{KEY}/{number}")));
+        for key in &keys {
+            full.put(key, &1_u32).unwrap();
+        }
+        let [b] = mesh(&world, ["b"], |builder| builder).await;
+        let limited = b.open_cache("c").max_entries(10).await.unwrap();
+        sleep(secs(5)).await;
+
+        for key in &keys {
+            assert_eq!(full.set_ttl(key, HOUR), Ok(true));
+            limited.remove(key);
+        }
+        sleep(secs(10)).await;
+        assert_eq!(full.len(), 0);
+    });
+}
+
 /// Sequence: one node renews an old session and removes it. Before that, the other has put a new session, and renewed it.
 #[test]
 fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {
