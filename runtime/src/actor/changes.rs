@@ -1,18 +1,21 @@
 //! Tells whether an actor may have changed its state, which decides a conflict about its cluster name.
 //!
 //! The code that `#[actor]` generates reports each handler that takes `&mut self`. A message does not say who has sent it, so
-//! the actor's casts to itself are counted by method, and that many runs of the method are taken for its own.
+//! what the actor and its tasks send to it is counted by method, and that many runs of the method are taken for its own.
+
+use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
 use crate::actor::context::Cx;
 use crate::pid::AnyPid;
 
-/// Which handlers with `&mut self` have run in an actor's life.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Which handlers with `&mut self` have run in an actor's life. It is sent between nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Changes {
     /// None.
+    #[default]
     None,
-    /// Only those of its timers, its events and its casts to itself.
+    /// Only those of its timers, its events, and the messages from itself and its tasks.
     Own,
     /// One for a cast or a call from someone else.
     Requested,

@@ -31,6 +31,7 @@ use crate::node::tasks::NODE_TASK;
 use crate::ordered::OrdMap;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
+use crate::scheduling::running::{ForActor, act_for};
 use crate::spawn::Spawning;
 
 /// Identifies a task of an actor.
@@ -144,7 +145,9 @@ impl Tasks {
             {
                 return;
             }
-            report(&*cell, task, caught(NODE_TASK.scope((), work)).await);
+            let serial = cell.core().pid().serial();
+            let work = NODE_TASK.scope((), ForActor { serial, future: work });
+            report(&*cell, task, caught(work).await);
         }));
         running.insert(task, Running::new(work.abort_handle(), None, busy));
     }
@@ -192,7 +195,7 @@ impl Tasks {
         let mut running = self.set().running.lock();
         let chain = CapturedTrace::current();
         let work = node.platform().spawn_program_blocking(move || {
-            let _entered = chain.enter();
+            let _entered = (chain.enter(), act_for(cell.core().pid().serial()));
             send_result(&*cell, task, catch_panic(work));
         });
         running.insert(task, Running::new(work.abort_handle(), None, busy));

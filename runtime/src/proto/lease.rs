@@ -59,6 +59,12 @@ impl Lease {
         self.since_renewal(now).filter(|time| *time >= self.terms.length)
     }
 
+    /// Whether the lease has run out on the monotonic clock, which no step of the wall clock can explain.
+    pub(crate) fn has_surely_run_out(&self, now: Moment) -> bool {
+        self.renewed_at
+            .is_some_and(|renewed| now.monotonic >= renewed.monotonic + self.terms.length)
+    }
+
     /// Records that this node may have missed something, because it has lost a peer that may be alive.
     pub(crate) fn note_gap(&mut self, now: Moment) {
         self.stale_until = now.monotonic + LOST_NODE_WAIT;

@@ -24,6 +24,7 @@ use crate::node::tasks::NODE_TASK;
 use crate::proto::routing::Step;
 use crate::remote::backpressure::ReceiverKey;
 use crate::scheduling::first::first;
+use crate::scheduling::running::act_for;
 
 const LONG_WAIT: &str = "casts have waited 30 s for their actor to start: they stay queued while it starts, its \
                          supervisor retries or its node cannot be reached, and the log shows the cause";
@@ -251,6 +252,7 @@ fn offer(router: &Arc<Router>, located: &Instance, cast: &mut Queued) -> Option<
     let lane = metadata.lane;
     let accepted_at = Some(metadata.accepted_at);
     let _trace = metadata.trace.enter();
+    let _acting = act_for(metadata.principal);
 
     if let Some(pool) = router.pool() {
         return pool.offer(router, &mut **message, lane, accepted_at);

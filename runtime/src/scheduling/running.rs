@@ -9,6 +9,8 @@ use pin_project_lite::pin_project;
 thread_local! {
     /// The serial of the actor whose code this thread is running, or 0 if there is none.
     pub(crate) static ACTOR: Cell<u64> = const { Cell::new(0) };
+    /// Like [`ACTOR`], but also set in an actor's tasks, and while a cast that it has left in a queue is delivered.
+    pub(crate) static PRINCIPAL: Cell<u64> = const { Cell::new(0) };
     /// Whether that actor is starting inline, on the stack of the task that spawned it.
     static STARTS_INLINE: Cell<bool> = const { Cell::new(false) };
     /// Whether [`AFTER_POLL`] has entries. Unlike that, it has no destructor, and so is cheap to read.
@@ -28,10 +30,48 @@ pub(crate) fn current_actor() -> Option<u64> {
 struct Entered {
     /// The value of [`ACTOR`] to restore.
     previous: u64,
+    _acting: ActingFor,
 }
 
 fn enter(serial: u64) -> Entered {
-    Entered { previous: ACTOR.replace(serial) }
+    Entered { previous: ACTOR.replace(serial), _acting: act_for(serial) }
+}
+
+/// Restores [`PRINCIPAL`] when it is dropped.
+pub(crate) struct ActingFor {
+    previous: u64,
+}
+
+/// Makes the messages that this thread sends count as the actor's own [changes](crate::actor::changes).
+#[inline]
+pub(crate) fn act_for(serial: u64) -> ActingFor {
+    ActingFor { previous: PRINCIPAL.replace(serial) }
+}
+
+impl Drop for ActingFor {
+    #[inline]
+    fn drop(&mut self) {
+        PRINCIPAL.set(self.previous);
+    }
+}
+
+pin_project! {
+    /// Polls a future under [`act_for`].
+    pub(crate) struct ForActor<F> {
+        pub(crate) serial: u64,
+        #[pin]
+        pub(crate) future: F,
+    }
+}
+
+impl<F: Future> Future for ForActor<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        let _acting = act_for(*this.serial);
+        this.future.poll(cx)
+    }
 }
 
 impl Drop for Entered {

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use super::{Origin, Run, ShardResidents, StartReason, View};
+use crate::proto::side::DOUBT;
 
 /// How long after a shard has opened a stop waits for the instance that follows a move. 5 s is the default time for the
 /// predecessor's `terminate`. The wait must end, because the predecessor may be stuck, or may itself be waiting for the stop.
@@ -60,6 +61,16 @@ pub(crate) enum FateVerdict {
     },
 }
 
+impl View<'_> {
+    /// A newcomer has seen neither the loss nor the start, so it compares their times. The margin allows for unequal clocks.
+    pub(super) fn has_started_after_inherited_loss(&self) -> bool {
+        self.record.start.is_some_and(|start| {
+            let age = Duration::from_nanos(self.wall_ns.saturating_sub(start.at));
+            age + DOUBT < self.standing.since_inherited_loss
+        })
+    }
+}
+
 impl ShardResidents {
     /// This host has accepted the id's run, or has learned of it long after the last loss of a host.
     pub(crate) fn note_new_run(&mut self, view: &View<'_>) {
@@ -70,7 +81,7 @@ impl ShardResidents {
         }
     }
 
-    /// Whether a stop must wait, because the id has just moved here and has no running instance yet. The predecessor was told
+    /// Whether a stop must wait, because the id has just moved here and has no instance yet. The predecessor was told
     /// that the resident continues, so only the next instance can be told that it ends.
     pub(crate) fn is_arriving(&self, view: &View<'_>) -> bool {
         let last_start = self.held.get(view.id).and_then(|held| held.last_start);

@@ -14,7 +14,7 @@ const FAULT_GAP_MAX: Duration = Duration::from_secs(10);
 /// The most lost peers that are remembered. Beyond it, the earliest loss is forgotten.
 const LOST_MAX: usize = 1024;
 
-/// A fault, as this node has experienced it.
+/// The loss of a peer, as this node has experienced it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) began: Duration,
@@ -25,29 +25,34 @@ pub(super) struct Fault {
 pub(super) struct Losses {
     /// A peer stays when it returns, because its claims may take long to arrive.
     by_peer: OrdMap<NodeInstance, Fault>,
-    /// The latest fault, with the time of its last loss.
-    latest: Option<(Fault, Duration)>,
-    /// The peers that it has taken, and that have not returned.
+    last_loss_at: Duration,
+    /// When this node last lost a peer because it had been paused itself.
+    paused_at: Option<Duration>,
+    /// The peers that the latest fault has taken, and that have not returned.
     missing: Vec<NodeInstance>,
 }
 
 impl Losses {
     pub(super) fn on_lost(&mut self, now: Duration, loss: &SessionLoss<'_>) {
         let Some(peer) = loss.peer else { return };
-        let mut fault = self.ongoing(now).unwrap_or_else(|| {
+        if now > self.last_loss_at + FAULT_GAP_MAX {
             self.missing.clear();
-            Fault { began: now, presence: Presence::Present }
-        });
+        }
+        self.last_loss_at = now;
         self.missing.push(peer.clone());
 
+        let mut presence = Presence::Present;
         if loss.was_paused {
-            fault.presence = Presence::Paused;
-        } else if self.missing.len() > loss.present {
-            fault.presence = fault.presence.min(Presence::SmallerSide);
+            presence = Presence::Paused;
+            self.paused_at = Some(now);
         }
-        self.latest = Some((fault, now));
-        for peer in &self.missing {
-            self.by_peer.insert(peer.clone(), fault);
+        self.by_peer.insert(peer.clone(), Fault { began: now, presence });
+        if self.missing.len() > loss.present {
+            for peer in &self.missing {
+                if let Some(fault) = self.by_peer.get_mut(peer) {
+                    fault.presence = fault.presence.min(Presence::SmallerSide);
+                }
+            }
         }
 
         if self.by_peer.len() > LOST_MAX
@@ -66,12 +71,8 @@ impl Losses {
 
     /// Returns the fault that has kept this node and a peer apart. A pause also counts against nodes that have joined meanwhile.
     pub(super) fn fault_with(&self, now: Duration, peer: &NodeInstance) -> Option<Fault> {
-        let pause = self.ongoing(now).filter(|fault| fault.presence == Presence::Paused);
+        let paused_at = self.paused_at.filter(|at| now <= *at + FAULT_GAP_MAX);
+        let pause = paused_at.map(|began| Fault { began, presence: Presence::Paused });
         self.by_peer.get(peer).copied().or(pause)
-    }
-
-    fn ongoing(&self, now: Duration) -> Option<Fault> {
-        let (fault, last_loss) = self.latest?;
-        (now <= last_loss + FAULT_GAP_MAX).then_some(fault)
     }
 }

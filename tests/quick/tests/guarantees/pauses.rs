@@ -13,7 +13,7 @@ const SECOND: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct Tick;
 
-/// Also changes by itself, through a timer and a cast to itself.
+/// Also changes by itself, through a timer, a task and casts to itself.
 struct Tally {
     sum: u32,
     ticks: u32,
@@ -24,6 +24,9 @@ impl Tally {
     fn init(is_restless: bool, cx: &mut Cx<Self>) -> Self {
         if is_restless {
             cx.send_every(SECOND, || Tick);
+            tally(cx.node()).count_tick().unwrap();
+            let own = cx.pid();
+            cx.task(async move { own.add(0).await });
         }
         Self { sum: 0, ticks: 0 }
     }
@@ -146,6 +149,45 @@ fn the_timers_of_a_successor_and_its_casts_to_itself_are_no_changes() {
         assert_eq!(tally(&nodes[1]).sum().await, Ok(0));
         Absence::Pause.end(&world, &nodes).await;
         assert_eq!(tally(&nodes[1]).sum().await, Ok(7));
+    });
+}
+
+#[test]
+fn an_unused_successor_loses_although_its_node_has_restarted_and_never_saw_the_fault() {
+    simulate(async |world| {
+        let mut nodes = hosts(&world, 2, true).await;
+        tally(&nodes[1]).add(7).await.unwrap();
+        Absence::Pause.begin(&world, &nodes).await;
+        nodes[1].shutdown().await;
+        nodes[1] = world.restart(&nodes[1]).await.unwrap();
+        sleep(10 * SECOND).await;
+        Absence::Pause.end(&world, &nodes).await;
+        assert_eq!(tally(&nodes[1]).sum().await, Ok(7));
+    });
+}
+
+#[test]
+fn a_step_of_the_survivors_clock_is_no_pause_in_a_conflict() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 2, false).await;
+        tally(&nodes[1]).add(7).await.unwrap();
+        world.set_clock(&nodes[1], world.now() + 3600 * SECOND);
+        Absence::Pause.begin(&world, &nodes).await;
+        tally(&nodes[1]).add(100).await.unwrap();
+        Absence::Pause.end(&world, &nodes).await;
+        assert_eq!(tally(&nodes[1]).sum().await, Ok(100));
+    });
+}
+
+#[test]
+fn one_silent_peer_of_two_holds_up_an_owner_only_briefly() {
+    simulate(async |world| {
+        let nodes = hosts(&world, 3, false).await;
+        world.pause(&nodes[2]);
+        world.set_clock(&nodes[0], world.now() + 3600 * SECOND);
+        let began = Instant::now();
+        assert_eq!(tally(&nodes[1]).add(1).await, Ok(1));
+        assert!(began.elapsed() < SECOND);
     });
 }
 

@@ -295,14 +295,38 @@ fn a_newcomer_on_the_smaller_side_tells_nobody_of_an_end() {
         world.partition(&[&a, &b], &[&c, &d]);
         wait(15).await;
         let _d = world.restart(&d).await?;
-        // The newcomer gets its share of the shards.
+        // The newcomer gets its share of the shards. Then no process is left that has seen the partition form.
         wait(90).await;
+        c.shutdown().await;
+        let c = world.restart(&c).await?;
+        wait(30).await;
 
         FATES.take();
         for id in ids() {
             sessions(&c).get(&id).finish(false).await?;
         }
         assert_eq!(answers().await, [Unknown; TOTAL]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_newcomer_tells_the_end_of_a_run_that_began_after_the_loss() {
+    seeds(1).run(async |world| {
+        let [a, b, c] = sessions_on(&world, 0).await?;
+        c.shutdown().await;
+        wait(5).await;
+        world.kill(&b);
+        wait(20).await;
+        sessions(&a).start("s0", "s0".to_owned()).await?;
+
+        let c = world.restart(&c).await?;
+        wait(20).await;
+        a.shutdown().await;
+        wait(20).await;
+        FATES.take();
+        assert!(sessions(&c).stop("s0").await?);
+        assert_eq!(answers().await, [Ends]);
         Ok(())
     });
 }
