@@ -64,5 +64,5 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
-    builder.named_values().start().await
+    builder.start().await
 }

@@ -66,7 +66,7 @@ async fn load(redis: &MultiplexedConnection, key: &str) -> redis::RedisResult<u3
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
-    builder.named_values().start().await
+    builder.start().await
 }
 
 /// A Redis server for this example, which is killed when this value is dropped.

@@ -6,7 +6,7 @@ use starlings::prelude::*;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::temp_dir().join(format!("stock-{}.tables", std::process::id()));
     let config = || TablesConfig::alone().stored_in(&file);
-    let start = || Node::builder("shop@h").named_values().tables(config()).start();
+    let start = || Node::builder("shop@h").tables(config()).start();
 
     let node = start().await?;
     let stock = node.open_table::<String, u32>("stock").await?;

@@ -18,7 +18,7 @@ pub(crate) type Answer = (u64, bool);
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
-    builder.named_values().port_mapper(None).full_mesh(false)
+    builder.port_mapper(None).full_mesh(false)
 }
 
 /// Prints the node's name and address, and then the outcome of each transfer. Exits when stdin closes.

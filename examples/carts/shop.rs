@@ -43,7 +43,7 @@ impl Cart {
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
-    builder.named_values().port_mapper(None)
+    builder.port_mapper(None)
 }
 
 /// Connects to `peers`, prints this node's address, and serves until stdin closes.

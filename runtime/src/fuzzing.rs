@@ -147,6 +147,13 @@ pub fn envelopes(
         Header::ParentExited { call, from: 1, reason: ExitReason::Killed },
         Header::AwaitExit { call, to: 1 },
         Header::AwaitStart { call, to: 1 },
+        Header::Versions {
+            methods: vec![wire::MethodVersion {
+                key: MethodKey([1; 8]),
+                version: 1,
+                definition: vec![0],
+            }],
+        },
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

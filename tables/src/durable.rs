@@ -242,7 +242,7 @@ pub trait DurableCx<A> {
     /// [rolled back](self#commits-and-rollbacks).
     ///
     /// A stored argument goes to the parameter with its name, or else to a new parameter at its position, so a parameter must not be
-    /// renamed and moved at once. Its type can change as with `named_values`, and an added parameter must be an `Option`.
+    /// renamed and moved at once. Its type can change as that of a stored value can, and an added parameter must be an `Option`.
     ///
     /// # Panics
     /// In `init`.

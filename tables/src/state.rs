@@ -113,8 +113,8 @@ pub trait SaveState {
     ///
     /// # Errors
     /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
-    /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. Without
-    /// `named_values`, a state of another type than those is saved anyway, with a warning.
+    /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. With
+    /// `positional_values`, a state of another type than those is saved anyway, with a warning.
     /// `NotTakenOver` before [`SaveState::saved`], and `PersistFailed` after a failed [`SaveState::persist`]. Otherwise the
     /// errors of a transaction. A save that follows a `persist` waits for as long as that `persist` is retried.
     ///

@@ -30,7 +30,7 @@ fn prefix(name: &str) -> Vec<u8> {
 ///
 /// If one node adds an element while another removes it concurrently, the element stays (add wins).
 ///
-/// An element is identified by its positional encoding, even with `named_values`, so an enum in it may only gain
+/// An element is identified by its positional encoding on every node, so an enum in it may only gain
 /// variants at the end. [`CacheSet::elements`] and [`CacheSet::contains`] check one variant of each element, and refuse
 /// the element if that variant has moved. They do not check elements that a release up to 0.1.2 inserted. After any
 /// other change of such an enum, `insert` and `remove` mistake one variant for another.

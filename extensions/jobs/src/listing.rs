@@ -62,7 +62,7 @@ pub struct ListedJob {
     pub info: JobInfo,
     /// Its arguments as JSON, for people to read.
     ///
-    /// Without `named_values`, this needs a worker for the job's function on this node. Arguments that cannot be decoded, or that
+    /// With `positional_values`, this needs a worker for the job's function on this node. Arguments that cannot be decoded, or that
     /// exceed 2 KiB, are shown as escaped bytes.
     pub arguments: String,
     /// Pass this to [`JobList::after`] to get the next page.

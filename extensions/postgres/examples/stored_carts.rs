@@ -38,8 +38,7 @@ impl Cart {
 }
 
 async fn builder(name: &str, url: Option<&str>) -> Outcome<NodeBuilder> {
-    let builder =
-        Node::builder(name).listen("127.0.0.1:0").cookie("an example secret").named_values();
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
     let Some(url) = url else {
         return Ok(builder
             .tables(["a@localhost", "b@localhost", "c@localhost"])

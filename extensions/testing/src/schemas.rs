@@ -1,7 +1,7 @@
 //! The schema lock: a file that records the messages and stored values of a program, and a test that compares each
 //! later build with it.
 //!
-//! Verdicts come from the code that nodes run: the fingerprints of messages, and the decoders of stored values. The
+//! Verdicts come from the code that nodes run: the comparison of messages, and the decoders of stored values. The
 //! descriptions in the file explain a verdict, and reveal the changes that nodes would not notice.
 
 mod arguments;
@@ -28,7 +28,6 @@ use std::path::Path;
 
 pub use change::{SchemaChange, Verdict};
 pub use error::SchemaError;
-use lock_file::LockFile;
 use part::Part;
 use samples::{Sample, StoredType, Stores, Writer};
 use serde::Serialize;
@@ -48,7 +47,7 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 /// [`Schemas::check`] compares them with a lock file that you commit, and says what each change would do to running
 /// nodes and stored data. `docs/schema-lock.md` is the guide.
 ///
-/// Messages are compared by the fingerprints that nodes use. For a stored type, the file keeps encoded samples of every
+/// Messages are compared by the rules that nodes use. For a stored type, the file keeps encoded samples of every
 /// variant, which the test decodes with the current type, and records what the old build accepts.
 ///
 /// # Blind spots
@@ -81,7 +80,7 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 ///
 /// # let folder = tempfile::tempdir()?;
 /// # let path = folder.path().join("schemas.lock");
-/// let builder = Node::builder("shop@test").named_values();
+/// let builder = Node::builder("shop@test");
 /// Schemas::of(&builder).table::<u64, String>("notes").accept(&path)?;
 ///
 /// // A later build has another type of key.
@@ -110,7 +109,7 @@ struct Comparison {
 }
 
 impl Schemas {
-    /// Starts with the spawnable actor types, their interfaces and the functions of `builder`, and its `named_values` setting.
+    /// Starts with the spawnable actor types, their interfaces and the functions of `builder`, and its encoding of stored values.
     ///
     /// Pass the builder that your program starts its nodes with. The builder is not started.
     pub fn of(builder: &NodeBuilder) -> Self {
@@ -167,8 +166,8 @@ impl Schemas {
 
     /// Like [`Schemas::stored`], for saved state that is never cached or handed on, such as the struct of a durable actor.
     ///
-    /// Without `named_values`, saved state falls back to the named encoding for types that need it, such as tagged enums.
-    /// Caches and handoffs cannot do that, so `stored` refuses those types.
+    /// With `positional_values`, saved state falls back to the named encoding for all types that need it. Caches and handoffs
+    /// cannot do that for an untagged enum, so `stored` refuses it.
     pub fn saved<T: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
         self.stores.push(Store::other(name, StoredType::of::<T>(Stores::States)));
         self
@@ -238,7 +237,7 @@ impl Schemas {
     /// The file keeps earlier samples of stored values for as long as they can be read, since such values may still be
     /// on a disk.
     ///
-    /// After you turn on `named_values`, the lock assumes that positional values are still stored, so rewrite them
+    /// After you switch from positional to named values, the lock assumes that positional values are still stored, so rewrite them
     /// before you accept a change that makes them unreadable.
     ///
     /// # Errors
@@ -250,33 +249,23 @@ impl Schemas {
         Ok(comparison.changes)
     }
 
-    fn compare_with(&self, file: LockFile) -> Result<Comparison, SchemaError> {
+    fn compare_with(&self, file: Vec<Part>) -> Result<Comparison, SchemaError> {
         self.check_names()?;
         self.check_samples_are_used()?;
         let mut locked: OrdMap<_, _> =
-            file.entries.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
+            file.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
         let mut changes = Vec::new();
         let mut entries = Vec::new();
         for interface in &self.interfaces {
-            // A node of 0.1.4 tells its peers the encoding of its spawnable types only, and reads no other.
-            let can_gain_evolve = !file.is_from_0_1_4
-                || locked.contains_key(&format!("spawn {}", part::escaped(interface.name)));
             for implemented in &interface.implements {
                 let entry = messages::implementation(interface.name, implemented.name);
-                changes.extend(messages::compare(
-                    locked.remove(&entry.label).as_ref(),
-                    &entry,
-                    None,
-                ));
+                changes.extend(messages::compare(locked.remove(&entry.label).as_ref(), &entry));
                 entries.push(entry);
             }
             for operation in &interface.operations {
                 let entry = messages::entry(interface.name, operation, &self.samples)?;
                 let old = locked.remove(&entry.label);
-                changes.extend(messages::compare(old.as_ref(), &entry, operation.positional));
-                if !can_gain_evolve {
-                    changes.extend(messages::refuse_new_evolve(old.as_ref(), &entry));
-                }
+                changes.extend(messages::compare(old.as_ref(), &entry));
                 if let Some(old) = &old
                     && matches!(operation.kind, OperationKind::Method(_))
                     && arguments::is_durable(interface)
@@ -332,7 +321,7 @@ impl Schemas {
             .chain(self.jobs.values())
             .flat_map(|interface| &interface.operations);
         let signatures = operations.filter_map(|operation| operation.signature);
-        let shapes = signatures.flat_map(|it| it.args.iter().chain(&it.tails).chain([&it.reply]));
+        let shapes = signatures.flat_map(|it| it.args.iter().chain([&it.reply]));
         let shapes = shapes.chain(self.stores.iter().map(|store| &store.values.shape));
         let used: OrdSet<_> = shapes.map(|shape| shape.type_name()).collect();
         let unused = self.samples.iter().find(|sample| !used.contains(sample.type_name));

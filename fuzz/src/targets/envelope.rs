@@ -1,11 +1,12 @@
 //! The header of an envelope.
 
-/// Decodes the input as an envelope, as a method's additional trailing arguments, and as arguments.
+use starlings_runtime::service::{Comparison, Definition};
+
+/// Decodes the input as an envelope, as the definition of a method, and as arguments.
 pub fn run(bytes: &[u8]) {
     let _ = starlings_runtime::fuzzing::splits(bytes);
-    let mut rest = bytes;
-    while !rest.is_empty() && starlings_runtime::take_tail::<Option<String>>(7, &mut rest).is_ok() {
+    if let Some(definition) = Definition::decode(bytes) {
+        let _ = Comparison::of_arguments(&definition, &definition);
     }
-    let _ = starlings_runtime::skip_tails(bytes);
     let _ = starlings_runtime::fuzzing::takes_arguments(bytes);
 }

@@ -103,9 +103,9 @@ pub fn evolving(bytes: &[u8]) {
 
 /// Returns whether the input has a required argument, and no invalid one.
 pub(crate) fn evolving_arguments(bytes: &[u8]) -> bool {
-    let line = find_evolving::<Line>("line", bytes, None);
-    let order = find_evolving::<Option<Order>>("order", bytes, None);
-    let count = find_evolving::<u32>("count", bytes, Some(|| 1));
+    let line = find_evolving::<Line>("line", bytes);
+    let order = find_evolving::<Option<Order>>("order", bytes);
+    let count = find_evolving::<Option<u32>>("count", bytes);
     let (Some(line), Some(order), Some(count)) = (line, order, count) else { return false };
     let arguments = [
         named::evolving("count", &count),
@@ -116,9 +116,9 @@ pub(crate) fn evolving_arguments(bytes: &[u8]) -> bool {
     // The sender refuses a value that is nested too deeply.
     if let Some(arguments) = arguments.into_iter().collect::<Option<Vec<_>>>() {
         let again = arguments.concat();
-        assert_same(&line, find_evolving("line", &again, None));
-        assert_same(&order, find_evolving("order", &again, None));
-        assert_same(&count, find_evolving("count", &again, None));
+        assert_same(&line, find_evolving("line", &again));
+        assert_same(&order, find_evolving("order", &again));
+        assert_same(&count, find_evolving("count", &again));
     }
     true
 }

@@ -30,7 +30,6 @@ impl Counter {
     }
 
     #[cast]
-    #[evolve(1)]
     fn note(&mut self, text: String, more: Option<Vec<u8>>) {
         let length = text.len() + more.map_or(0, |more| more.len());
         self.0 = self.0.wrapping_add(i64::try_from(length).unwrap_or_default());

@@ -2,7 +2,6 @@
 
 mod concrete;
 mod durable;
-mod evolve;
 mod generics;
 mod interface;
 mod mark;
@@ -10,8 +9,6 @@ mod mistakes;
 mod options;
 
 use concrete::concrete;
-pub(crate) use evolve::Evolves;
-use evolve::{Evolve, check_evolve, evolves, take_evolve};
 pub(crate) use interface::{
     Handler, Implementation, Interface, implementation, interface, is_trait, proxy_ident,
 };
@@ -93,8 +90,6 @@ pub(crate) struct Method {
     pub(crate) kind: Kind,
     /// The method that decides whether a message may be handled, as in `#[cast(when = is_open)]`.
     pub(crate) guard: Option<Ident>,
-    /// Set if other versions of the method may have different arguments, as in `#[evolve(1)]`.
-    pub(crate) evolves: Option<Evolves>,
     pub(crate) is_local: bool,
 }
 
@@ -124,12 +119,10 @@ pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
     for written in &mut block.items {
         let ImplItem::Fn(written) = written else { continue };
         let mark = take_mark(written)?;
-        let evolve = take_evolve(written)?;
         let local = take_local(&mut written.attrs);
         let item = &concrete(written, &ty)?;
         let name = item.sig.ident.to_string();
         let kind = mark.as_ref().map(|(mark, _)| *mark);
-        check_evolve(evolve.as_ref(), kind)?;
         mistakes::check_local(local.as_ref(), kind, written)?;
         if kind.is_some() || name == "init" || name == "terminate" {
             mistakes::check_context(item, &ty)?;
@@ -143,7 +136,7 @@ pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
             }
             (Some((Mark::Info, _)), _) => infos.push(info(item)?),
             (Some(mark), _) => {
-                let method = method(item, mark, evolve, &options)?;
+                let method = method(item, mark, &options)?;
                 methods.push(Method { is_local: local.is_some(), ..method });
             }
             (None, "init") => init = Some(self::init(item)?),
@@ -197,7 +190,6 @@ fn type_ident(ty: &Type) -> Result<Ident> {
 fn method(
     item: &ImplItemFn,
     (mark, MarkOptions { guard, stream }): (Mark, MarkOptions),
-    evolve: Option<Evolve>,
     options: &Options,
 ) -> Result<Method> {
     let mut item = item.clone();
@@ -213,7 +205,6 @@ fn method(
         let (item, rt) = (item.ok_or_else(|| Error::new(stream.span(), help))?, &options.runtime);
         reply = Some(parse_quote!(#rt::ItemStream<#item>));
     }
-    let evolves = evolve.map(|evolve| evolves(evolve, &function)).transpose()?;
     needs_self(&function, "a #[cast] or #[call] method")?;
     let kind = match (mark, reply) {
         (Mark::Cast, None) => Kind::Cast,
@@ -229,7 +220,7 @@ fn method(
                     because the message keeps its Reply in a field of that name: rename the argument";
         return Err(Error::new(argument.name.span(), help));
     }
-    Ok(Method { function, kind, guard, evolves, is_local: false })
+    Ok(Method { function, kind, guard, is_local: false })
 }
 
 /// Rewrites the parameter of type `&Items<T>` to `Items<T>`. Returns `false` if there is none.
@@ -444,13 +435,6 @@ impl Actor {
 
     pub(crate) fn remote_methods(&self) -> impl Iterator<Item = &Method> {
         self.methods.iter().filter(|method| self.is_remote(method))
-    }
-}
-
-impl Method {
-    /// How many arguments every version of the method has.
-    pub(crate) fn fixed_count(&self) -> usize {
-        self.evolves.map_or(usize::MAX, |evolves| evolves.fixed)
     }
 }
 

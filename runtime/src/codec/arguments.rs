@@ -15,6 +15,7 @@ use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::nesting::LEVELS_MAX;
 use super::{Refused, append_observed, by_name, context, put_varint, take_fixed};
 use crate::codec::envelope::{Envelope, SHARED_BYTES_MIN};
 use crate::codec::round_trip::{RoundTrip, Sent};
@@ -28,7 +29,7 @@ pub(crate) fn append_argument<T: Serialize + 'static>(
     value: &T,
     out: &mut Envelope,
 ) -> Result<(), Error> {
-    append_by(value, out, |value, out| append_observed(value, out, ()))
+    append_by(value, out, |value, out| append_observed(value, out, (), LEVELS_MAX))
 }
 
 /// Appends one argument, after checking that it survives the round trip.

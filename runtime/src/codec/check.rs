@@ -6,15 +6,14 @@ use super::{put_varint, take_varint};
 /// The first byte of an envelope that begins with a check: the variant index of `Header::Fingerprint`.
 const FINGERPRINT: u8 = 27;
 
-/// The hashes over all fields of a method's types: 8 bytes for the fixed arguments and the reply, then 8 for each
-/// argument that `#[evolve]` has added.
+/// A hash of 8 bytes over all fields of a method's arguments and reply.
 ///
 /// It is empty if the key covers all fields, if the actor is written by hand, or if the peer is an earlier build.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Check<'a>(pub &'a [u8]);
 
 impl<'a> Check<'a> {
-    /// Whether the two checks are equal in all the hashes that both contain.
+    /// Whether the two checks are equal, or one of them is empty.
     #[inline]
     #[must_use]
     pub fn agrees_with(self, other: Check<'_>) -> bool {

@@ -1,4 +1,5 @@
-//! What a decoder needs, and serde cannot pass: the envelope whose memory values may share, and the text of an error.
+//! What a decoder needs, and serde cannot pass: the envelope whose memory values may share, the text of an error, and the
+//! encoding of a reply.
 
 use std::cell::{Cell, RefCell};
 use std::marker::PhantomData;
@@ -14,6 +15,20 @@ thread_local! {
 
     /// See [`explained`].
     static EXPLANATION: Cell<Option<String>> = const { Cell::new(None) };
+
+    /// Whether the reply that this thread is about to decode has names.
+    static IS_REPLY_NAMED: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(crate) fn set_reply_named(is_named: bool) {
+    IS_REPLY_NAMED.set(is_named);
+}
+
+/// Whether the reply that is being decoded has names. The decoder of a reply asks once.
+#[inline]
+#[must_use]
+pub fn is_reply_named() -> bool {
+    IS_REPLY_NAMED.replace(false)
 }
 
 /// Returns an error for which [`explanation_of`] gives this text. postcard's error type cannot carry it.

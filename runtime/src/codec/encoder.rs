@@ -5,6 +5,7 @@
 
 mod parts;
 
+use std::any::type_name;
 use std::fmt;
 
 use parts::Parts;
@@ -46,6 +47,10 @@ pub(crate) trait Observer {
     /// Reports that the next part is the one with this number, within the value at `position`.
     #[inline]
     fn part(&mut self, _position: u64, _number: u64) {}
+
+    /// Reports the Rust type of the next part.
+    #[inline]
+    fn rust_type(&mut self, _: &'static str) {}
 }
 
 impl Observer for () {}
@@ -53,13 +58,40 @@ impl Observer for () {}
 pub(crate) struct Encoder<F: Flavor, N> {
     pub(crate) to: Postcard<F>,
     pub(crate) observer: N,
+    /// How many further levels may be opened.
+    pub(crate) levels_left: usize,
 }
 
 impl<F: Flavor, N: Observer> Encoder<F, N> {
     #[inline]
-    fn parts(&mut self, name: &'static str) -> Parts<'_, F, N> {
-        let position = self.observer.position();
-        Parts { encoder: self, name, position, next: 0 }
+    fn open_level(&mut self) -> Result<(), Refused> {
+        if self.levels_left == 0 {
+            return Err(Refused::too_deep());
+        }
+        self.levels_left -= 1;
+        Ok(())
+    }
+
+    /// Encodes the content of a `Some` or of a newtype variant.
+    #[inline]
+    fn content<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
+        self.open_level()?;
+        self.observer.rust_type(type_name::<T>());
+        value.serialize(&mut *self)?;
+        self.levels_left += 1;
+        Ok(())
+    }
+
+    /// Opens a level, which the `end` of the parts closes.
+    #[inline]
+    fn parts_at(&mut self, name: &'static str, position: u64) -> Result<Parts<'_, F, N>, Refused> {
+        self.open_level()?;
+        Ok(Parts { encoder: self, name, position, next: 0 })
+    }
+
+    #[inline]
+    fn parts(&mut self, name: &'static str) -> Result<Parts<'_, F, N>, Refused> {
+        self.parts_at(name, self.observer.position())
     }
 
     #[inline]
@@ -141,7 +173,7 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
         self.observer.filled();
         // postcard encodes `Some` like `true`.
         self.to.serialize_bool(true)?;
-        value.serialize(self)
+        self.content(value)
     }
 
     #[inline]
@@ -162,6 +194,7 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
     ) -> Result<(), Refused> {
         let position = self.observer.named(name);
         self.observer.part(position, 0);
+        self.observer.rust_type(type_name::<T>());
         value.serialize(self)
     }
 
@@ -174,7 +207,7 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
         value: &T,
     ) -> Result<(), Refused> {
         self.variant(name, index, variant)?;
-        value.serialize(self)
+        self.content(value)
     }
 
     #[inline]
@@ -184,12 +217,12 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
         if len != Some(0) {
             self.observer.filled();
         }
-        Ok(self.parts(""))
+        self.parts("")
     }
 
     #[inline]
     fn serialize_tuple(self, _: usize) -> Result<Parts<'a, F, N>, Refused> {
-        Ok(self.parts(""))
+        self.parts("")
     }
 
     #[inline]
@@ -199,7 +232,7 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
         _: usize,
     ) -> Result<Parts<'a, F, N>, Refused> {
         let position = self.observer.named(name);
-        Ok(Parts { encoder: self, name, position, next: 0 })
+        self.parts_at(name, position)
     }
 
     #[inline]
@@ -211,7 +244,7 @@ impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
         _: usize,
     ) -> Result<Parts<'a, F, N>, Refused> {
         self.variant(name, index, variant)?;
-        Ok(self.parts(variant))
+        self.parts(variant)
     }
 
     #[inline]

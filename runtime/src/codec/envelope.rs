@@ -5,7 +5,7 @@
 //! drops it outside of our locks, and a panic in that drop is logged.
 //!
 //! Envelopes that wait in the queue of a peer are always copied, and so are the arguments of spawns and functions,
-//! and the optional arguments of `#[evolve]`.
+//! and those that are sent by name.
 
 use std::ops::Range;
 

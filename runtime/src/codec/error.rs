@@ -4,12 +4,15 @@ use std::fmt;
 
 use serde::{de, ser};
 
+use super::nesting::LEVELS_MAX;
+
 /// Why a value cannot be encoded or decoded. It is boxed, because it is returned through every level of the value.
 pub(crate) struct Refused(Box<Why>);
 
 enum Why {
     Postcard(postcard::Error),
     Text(String),
+    TooDeep,
 }
 
 impl Refused {
@@ -20,6 +23,15 @@ impl Refused {
     /// Whether this is the given postcard error.
     pub(crate) fn is(&self, error: &postcard::Error) -> bool {
         matches!(&*self.0, Why::Postcard(own) if own == error)
+    }
+
+    #[cold]
+    pub(super) fn too_deep() -> Self {
+        Self(Box::new(Why::TooDeep))
+    }
+
+    pub(super) fn is_too_deep(&self) -> bool {
+        matches!(*self.0, Why::TooDeep)
     }
 
     /// The error for a type that can be read only from a self-describing format.
@@ -52,7 +64,7 @@ impl From<Refused> for postcard::Error {
     fn from(refused: Refused) -> Self {
         match *refused.0 {
             Why::Postcard(error) => error,
-            Why::Text(_) => Self::SerdeSerCustom,
+            Why::Text(_) | Why::TooDeep => Self::SerdeSerCustom,
         }
     }
 }
@@ -62,6 +74,9 @@ impl fmt::Display for Refused {
         match &*self.0 {
             Why::Postcard(error) => error.fmt(f),
             Why::Text(why) => f.write_str(why),
+            Why::TooDeep => {
+                write!(f, "the value is nested too deeply: the limit is {LEVELS_MAX} levels")
+            }
         }
     }
 }

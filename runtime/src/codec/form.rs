@@ -14,14 +14,14 @@ mod variants;
 
 use std::marker::PhantomData;
 
-use postcard::Error::{DeserializeBadEncoding, SerializeBufferFull};
+use postcard::Error::DeserializeBadEncoding;
 use reader::Reader;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed};
 use variants::{Pass, Written};
 
 use super::encoder::{Encoder, Observer};
-use super::nesting::{self, BoundedOutput};
+use super::nesting::{self, LEVELS_MAX};
 use super::{Append, Refused, decode, named};
 use crate::panics::catch_panic;
 
@@ -52,6 +52,8 @@ pub(crate) struct Positional {
     pub(crate) tolerant_form: Form,
     /// Like `tolerant_form`, but only one variant is checked. Release 0.1.2 writes this form.
     pub(crate) lenient_form: Form,
+    /// Whether a part of the value is known to need a self-describing format. An untagged enum cannot be recognized.
+    pub(crate) needs_names: bool,
 }
 
 /// A class of types that postcard encodes in the same way.
@@ -108,9 +110,19 @@ impl Kinds {
 struct Structure {
     kinds: Kinds,
     variants: Written,
+    needs_names: bool,
 }
 
 impl Observer for Structure {
+    /// serde writes the tag of an internally tagged enum as a bare `str`, and that of an adjacently tagged one as a type of its own.
+    #[inline]
+    fn rust_type(&mut self, name: &'static str) {
+        self.needs_names |= name == "str"
+            || name.starts_with("serde::")
+            || name.starts_with("serde_json::")
+            || name.starts_with("&serde_json::");
+    }
+
     #[inline]
     fn kind(&mut self, kind: Kind) {
         self.kinds.add(kind);
@@ -139,21 +151,23 @@ pub fn encode_kept<T: Serialize + ?Sized>(value: &T) -> Result<(Vec<u8>, Form), 
 /// Encodes a value in postcard.
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, String> {
     let mut bytes = Vec::new();
-    let to = postcard::Serializer { output: BoundedOutput::new(Append(&mut bytes)) };
-    let mut encoder = Encoder { to, observer: Structure::default() };
+    let to = postcard::Serializer { output: Append(&mut bytes) };
+    let needs_names = std::any::type_name::<T>().contains("serde_json::");
+    let observer = Structure { needs_names, ..Structure::default() };
+    let mut encoder = Encoder { to, observer, levels_left: LEVELS_MAX };
     match catch_panic(|| value.serialize(&mut encoder)) {
         Ok(Ok(())) => {}
-        Ok(Err(refused)) if refused.is(&SerializeBufferFull) => return Err(TOO_DEEP.to_owned()),
         Ok(Err(refused)) => return Err(refused.to_string()),
         Err(reason) => return Err(format!("the type's `Serialize` panicked: {reason}")),
     }
-    let Structure { kinds, variants } = encoder.observer;
+    let Structure { kinds, variants, needs_names } = encoder.observer;
     let kinds = kinds.bits() << VARIANT_BITS;
     Ok(Positional {
         bytes,
         strict_form: kinds | variants.strict_bits(),
         tolerant_form: kinds | variants.tolerant_bits(),
         lenient_form: kinds | variants.lenient_bits(),
+        needs_names,
     })
 }
 
@@ -206,8 +220,8 @@ fn explain(type_name: &str, refused: &Refused) -> String {
     }
     format!(
         "the value cannot be read as `{type_name}`: {refused}; it was stored without field and \
-         variant names: call `named_values()` on the node builder so that future writes include \
-         them"
+         variant names: read it with the type that wrote it, and write it again on a node with \
+         `named_values()`, which is the default"
     )
 }
 

@@ -1,16 +1,33 @@
-//! Bounds the stack that postcard may use for one value. A stack overflow cannot be caught, and would abort the
-//! process.
+//! Bounds the stack that one value may use. A stack overflow cannot be caught, and would abort the process.
 //!
-//! A recursive type, such as a tree, is encoded and decoded level by level on the stack. serde does not report the
-//! depth, but each level reads or writes at least one byte, and the stack in use can be measured at that moment.
+//! A recursive type, such as a tree, is encoded and decoded level by level on the stack. Encoders count the levels, so that
+//! every build accepts the same values. postcard's decoder does not report the depth, but each level reads at least one byte,
+//! and the stack in use can be measured at that moment. It thus also reads the deeper values that earlier releases have stored.
 
 use postcard::de_flavors::{Flavor, Slice};
-use postcard::{Deserializer, Error, Result, ser_flavors};
+use postcard::{Deserializer, Error, Result};
 use serde::Deserialize;
 
-/// The number of bytes of stack that encoding or decoding one value may use. This is half of the smallest common stack,
-/// the 1 MiB of the main thread on Windows. Dropping the value needs less.
+/// How many structs, tuples, collections, variants with data and `Some`s may lie within each other in a value that is encoded.
+/// This leaves 2 KiB of [`STACK_BYTES_MAX`] for each level, which is enough for ordinary types in a debug build.
+pub(super) const LEVELS_MAX: usize = 256;
+
+/// A message with more levels is decoded once before it is sent, since a very wide type may need more stack for each level.
+pub(super) const UNCHECKED_LEVELS_MAX: usize = 32;
+
+/// The number of bytes of stack that decoding one value may use. This is half of the smallest common stack, the 1 MiB of
+/// the main thread on Windows. Dropping the value needs less.
 const STACK_BYTES_MAX: usize = 512 << 10;
+
+/// Decodes a value in postcard, and advances past it.
+///
+/// # Errors
+/// Fails if the bytes do not begin with a `T`.
+pub(crate) fn take_fixed<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T> {
+    let (value, rest) = take(bytes)?;
+    *bytes = rest;
+    Ok(value)
+}
 
 /// Decodes a value from the start of `bytes`, and returns it with the remaining bytes.
 #[inline]
@@ -26,7 +43,7 @@ pub(super) fn deserializer(bytes: &[u8]) -> Deserializer<'_, Bounded<'_>> {
     Deserializer::from_flavor(Bounded { bytes: Slice::new(bytes), stack: Stack::here() })
 }
 
-/// The stack address at which encoding or decoding began.
+/// The stack address at which decoding began.
 #[derive(Clone, Copy)]
 struct Stack(usize);
 
@@ -40,43 +57,6 @@ impl Stack {
     #[inline]
     fn is_used_up(self) -> bool {
         self.0.abs_diff(Self::here().0) > STACK_BYTES_MAX
-    }
-}
-
-/// An output that fails with `SerializeBufferFull` if the value is nested too deeply.
-pub(super) struct BoundedOutput<F> {
-    output: F,
-    stack: Stack,
-}
-
-impl<F> BoundedOutput<F> {
-    pub(crate) fn new(output: F) -> Self {
-        Self { output, stack: Stack::here() }
-    }
-
-    #[inline]
-    fn check(&self) -> Result<()> {
-        if self.stack.is_used_up() { Err(Error::SerializeBufferFull) } else { Ok(()) }
-    }
-}
-
-impl<F: ser_flavors::Flavor> ser_flavors::Flavor for BoundedOutput<F> {
-    type Output = F::Output;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> Result<()> {
-        self.check()?;
-        self.output.try_push(byte)
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> Result<()> {
-        self.check()?;
-        self.output.try_extend(bytes)
-    }
-
-    fn finalize(self) -> Result<F::Output> {
-        self.output.finalize()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Matches stored arguments with the parameters of another build. Jobs, durable actors and the schema lock share this rule.
+//! Matches named arguments with the parameters of another build. Messages, jobs, durable actors and the schema lock share this rule.
 
 /// Which parameter gets each stored argument.
 ///

@@ -20,6 +20,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::fingerprint::{Probe, Survey};
+use crate::codec::nesting::{LEVELS_MAX, UNCHECKED_LEVELS_MAX};
 use crate::codec::{self, Refused, by_name};
 use crate::panics::catch_panic;
 
@@ -46,12 +47,22 @@ enum Verdict {
 
 /// A type-erased value, so that the checking code is compiled once for all types.
 trait ErasedValue {
-    fn put(&self, out: &mut Vec<u8>, choices: &mut Choices<'_>) -> Result<(), Refused>;
+    fn put(
+        &self,
+        out: &mut Vec<u8>,
+        choices: &mut Choices<'_>,
+        levels_max: usize,
+    ) -> Result<(), Refused>;
 }
 
 impl<T: Serialize> ErasedValue for T {
-    fn put(&self, out: &mut Vec<u8>, choices: &mut Choices<'_>) -> Result<(), Refused> {
-        codec::append_observed(self, out, choices)
+    fn put(
+        &self,
+        out: &mut Vec<u8>,
+        choices: &mut Choices<'_>,
+        levels_max: usize,
+    ) -> Result<(), Refused> {
+        codec::append_observed(self, out, choices, levels_max)
     }
 }
 
@@ -120,18 +131,47 @@ impl RoundTrip {
     ) -> Result<Sent, Refused> {
         let begins = out.len();
         let appended = match self.0.get() {
-            Some(Verdict::Always) => codec::append_observed(value, out, ()),
-            _ => self.append_verified(value, &Constructors::of::<T>(), out),
+            Some(Verdict::Always) => codec::append_observed(value, out, (), UNCHECKED_LEVELS_MAX),
+            _ => self.append_verified(value, &Constructors::of::<T>(), UNCHECKED_LEVELS_MAX, out),
         };
-        keep_or_mark(appended, begins, out, &|refused, out| {
+        if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
+            return Ok(Sent::Positional);
+        }
+
+        out.truncate(begins);
+        self.append_again(appended.err(), value, &Constructors::of::<T>(), out, &|refused, out| {
             by_name::append_marked(value, refused, out)
         })
+    }
+
+    /// Appends a value whose first postcard form was refused, or looks like a marked value.
+    fn append_again(
+        &self,
+        mut refused: Option<Refused>,
+        value: &dyn ErasedValue,
+        constructors: &Constructors,
+        out: &mut Vec<u8>,
+        append_marked: AppendMarked<'_>,
+    ) -> Result<Sent, Refused> {
+        if refused.as_ref().is_some_and(Refused::is_too_deep) {
+            let begins = out.len();
+            refused = match self.append_verified(value, constructors, LEVELS_MAX, out) {
+                Ok(()) if !out.get(begins..).is_some_and(by_name::is_marked) => {
+                    return Ok(Sent::Positional);
+                }
+                Err(refused) if refused.is_too_deep() => return Err(refused),
+                other => other.err(),
+            };
+            out.truncate(begins);
+        }
+        append_marked(refused, out).map(|()| Sent::Marked)
     }
 
     fn append_verified(
         &self,
         value: &dyn ErasedValue,
         constructors: &Constructors,
+        levels_max: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Refused> {
         let verdict = self.0.get().unwrap_or_else(|| {
@@ -143,11 +183,14 @@ impl RoundTrip {
         let begins = out.len();
         let known = if let Verdict::Learning(known) = verdict { Some(&**known) } else { None };
         let mut choices = Choices::of(known);
-        value.put(out, &mut choices)?;
+        value.put(out, &mut choices, levels_max)?;
+        let bytes = out.get(begins..).unwrap_or_default();
         if choices.are_known || matches!(verdict, Verdict::Always) {
+            if levels_max > UNCHECKED_LEVELS_MAX && (constructors.read)(bytes).is_none() {
+                return Err(Refused::new("the value is nested too deeply to be decoded"));
+            }
             return Ok(());
         }
-        let bytes = out.get(begins..).unwrap_or_default();
         let again = constructors.reencoded(bytes);
         let is_same = again.is_some_and(|again| match verdict {
             // A type may normalize its values while decoding, so require only that a second round trip changes nothing.
@@ -159,26 +202,12 @@ impl RoundTrip {
         if !is_same {
             return Err(explain(&choices, constructors));
         }
-        value.put(&mut Vec::new(), &mut Choices::added_to(known))
+        value.put(&mut Vec::new(), &mut Choices::added_to(known), levels_max)
     }
 }
 
 /// Appends a value with its names. The first argument says why postcard cannot carry it.
 type AppendMarked<'a> = &'a dyn Fn(Option<Refused>, &mut Vec<u8>) -> Result<(), Refused>;
-
-/// Keeps the postcard form that starts at `begins`, or replaces it if it was refused or looks like a marked value.
-fn keep_or_mark(
-    appended: Result<(), Refused>,
-    begins: usize,
-    out: &mut Vec<u8>,
-    append_marked: AppendMarked<'_>,
-) -> Result<Sent, Refused> {
-    if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
-        return Ok(Sent::Positional);
-    }
-    out.truncate(begins);
-    append_marked(appended.err(), out).map(|()| Sent::Marked)
-}
 
 /// Whether a type has samples, and all of them survive the round trip. They may miss a deeply nested variant.
 pub(crate) fn samples_survive<T: Serialize + DeserializeOwned + 'static>() -> bool {
@@ -245,7 +274,7 @@ fn explain(choices: &Choices<'_>, constructors: &Constructors) -> Refused {
 
 fn encoded(value: &dyn ErasedValue) -> Result<Vec<u8>, Refused> {
     let mut bytes = Vec::new();
-    value.put(&mut bytes, &mut Choices::of(None))?;
+    value.put(&mut bytes, &mut Choices::of(None), LEVELS_MAX)?;
     Ok(bytes)
 }
 

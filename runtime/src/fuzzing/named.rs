@@ -35,10 +35,6 @@ pub fn take_evolving<T: DeserializeOwned>(bytes: &mut &[u8]) -> Option<T> {
 }
 
 /// Decodes the argument of an evolving message that has this name.
-pub fn find_evolving<T: DeserializeOwned>(
-    name: &str,
-    bytes: &[u8],
-    default: Option<fn() -> T>,
-) -> Option<T> {
-    by_name::find_evolving(name, bytes, default).ok()
+pub fn find_evolving<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Option<T> {
+    by_name::find_evolving(name, bytes).ok()
 }

@@ -33,7 +33,7 @@ impl Arrival<'_> {
     fn key_of(&self, cause: Cause) -> ReceiverKey {
         let Cause::Method(method) = cause else { return self.key };
 
-        // The sender knows the method by another key if only one of the two builds has `evolve`.
+        // The sender knows the method by another key if it sends by name.
         for cast in self.casts {
             if let Some(found) = self.actor.resolve(*cast)
                 && found.methods_before + found.resolved.index == method

@@ -85,7 +85,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Singletons and keyed actors"]
     later placed::placed: "placed" "[NAME]" "shows each singleton's owner and standbys, and each node's shards (slots) of keyed actors";
     later residents::list: "residents" "[filter TEXT] [limit N]" "lists the residents of all nodes with their states, those that keep failing first";
-    later residents::checkpoint: "checkpoint" "KIND/ID [NODE]" "shows a resident's last checkpoint, or null if it has recorded none; a struct that was stored without `named_values` is shown as bytes";
+    later residents::checkpoint: "checkpoint" "KIND/ID [NODE]" "shows a resident's last checkpoint, or null if it has recorded none; a struct that was stored by position is shown as bytes";
     later residents::stop: "stop" "KIND/ID [NODE]" "stops a resident for good; returns false if there is no such resident; NODE is any node of the cluster";
     later residents::evacuate: "evacuate" "[NODE]" "moves all keyed actors and residents off a node that keeps running, and waits until it is empty";
     later residents::resume: "resume" "[NODE]" "undoes `evacuate`, so that the node gets its share of keyed actors at the next rebalancing";
@@ -156,5 +156,5 @@ pub(super) const ATTACHED_FORMS: &[Command] = commands! {
     ["Groups and caches"]
     later attached_lookups::members: "group members" "GROUP [NODE] [scope SCOPE] [skip N] [limit N]" "lists the first 100 members of a group, or N, with their nodes; `group list` lists the groups";
     later attached_lookups::keys: "cache keys" "CACHE [NODE] [prefix TEXT] [after KEY] [limit N]" "lists the first 100 keys of a node's replica, or up to 1000; `report caches` lists the caches";
-    later attached_lookups::get: "cache get" "CACHE KEY [NODE]" "reads a key from a node's replica; a struct that was stored without `named_values` is shown as bytes";
+    later attached_lookups::get: "cache get" "CACHE KEY [NODE]" "reads a key from a node's replica; a struct that was stored by position is shown as bytes";
 };

@@ -65,7 +65,12 @@ impl Instance {
         removed: &[&str],
     ) -> Result<Loaded<T>, String> {
         let Opened { value: actor, bytes } = open::<T>(self.tables.node(), bytes, form)?;
-        let own = self.encode_strictly(&actor).map_err(|error| error.to_string())?;
+        let own = match self.encode_strictly(&actor) {
+            Ok(own) => own,
+            // An earlier release may have stored more levels than can be written. The actor then still serves reads.
+            Err(_) if form != NAMED_FORM => (bytes.to_vec(), form),
+            Err(error) => return Err(error.to_string()),
+        };
         if form != NAMED_FORM || own.0 == *bytes {
             return Ok(Loaded { actor, state: own, unknown: None });
         }
@@ -116,7 +121,7 @@ impl Instance {
         Ok((merged.state, NAMED_FORM))
     }
 
-    /// Returns a state in the named encoding, even on a node without `named_values`.
+    /// Returns a state in the named encoding, even on a node with `positional_values`.
     fn with_names<T: Serialize + DeserializeOwned>(
         &self,
         actor: &T,

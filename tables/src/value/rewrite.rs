@@ -28,10 +28,10 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const SCANNED_ROWS_MAX: usize = 4096;
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
-    /// Stores the rows that were written without `named_values` with the names of their fields and variants, and returns
+    /// Stores the rows that were written by position with the names of their fields and variants, and returns
     /// how many it has converted.
     ///
-    /// Call it once all nodes run with `named_values`, while `V` is still the type that wrote the rows. When
+    /// Call it once no node has `positional_values`, while `V` is still the type that wrote the rows. When
     /// [`TableStats::rows_without_names`] is 0, the next release can change `V`.
     ///
     /// It works in small transactions, so other writes continue and are never overwritten. Watches see each converted
@@ -47,7 +47,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// ```
     ///
     /// # Errors
-    /// `BadValue` if this node was built without `named_values`. `BadValue` for the first row that is not a `V`, after
+    /// `BadValue` if this node was built with `positional_values`. `BadValue` for the first row that is not a `V`, after
     /// all other rows were converted. The errors of [`Tables::transaction`].
     ///
     /// # Cancel safety
@@ -151,8 +151,7 @@ struct Batch {
 impl Rewrite<'_> {
     async fn run(&self, mut span: Span) -> Result<usize, TableError> {
         if !self.tables.node().has_named_values() {
-            let why =
-                "to rewrite stored values, you must call `named_values()` on the node builder";
+            let why = "to rewrite stored values, the node must have `named_values()`, and not `positional_values()`";
             return Err(TableError::BadValue(why.to_owned()));
         }
         self.tables.fresh_view().await?;

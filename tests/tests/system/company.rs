@@ -67,8 +67,8 @@ impl Company {
         if self.plan.has_files {
             tables = tables.stored_in("company.tables");
         }
-        if self.plan.has_named_values {
-            builder = builder.named_values();
+        if !self.plan.has_named_values {
+            builder = builder.positional_values();
         }
         if self.plan.drains {
             builder = builder.drain_within(Duration::from_secs(5));

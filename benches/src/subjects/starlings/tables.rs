@@ -33,8 +33,8 @@ pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
 /// Stores rows with their field names if `STARLINGS_BENCH_NAMED_VALUES` is set. Child processes inherit the variable.
 fn with_encoding(builder: NodeBuilder) -> NodeBuilder {
     match std::env::var_os("STARLINGS_BENCH_NAMED_VALUES") {
-        Some(_) => builder.named_values(),
-        None => builder,
+        Some(_) => builder,
+        None => builder.positional_values(),
     }
 }
 

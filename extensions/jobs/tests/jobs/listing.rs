@@ -54,7 +54,8 @@ fn jobs_are_listed_by_state_and_function_in_pages() {
 
 #[tokio::test(start_paused = true)]
 async fn the_report_selects_jobs_and_shows_their_arguments() -> Fallible {
-    for builder in [Node::builder("shop@localhost"), Node::builder("shop@localhost").named_values()]
+    for builder in
+        [Node::builder("shop@localhost").positional_values(), Node::builder("shop@localhost")]
     {
         let node = builder.start().await?;
         serve(&node, Worker::of(QUEUE).job(work)).await?;

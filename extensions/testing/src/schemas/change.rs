@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// One difference between this build and the lock file. It displays as the place, the change and its consequence:
-/// `shop.till sell, order.cents: u32 became i32; old nodes answer BadMessage`.
+/// `shop.till sell, order.cents: is sent as u32, but read as string; nodes answer BadMessage`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SchemaChange {
     verdict: Verdict,
@@ -16,7 +16,7 @@ pub struct SchemaChange {
 pub enum Verdict {
     /// A message or stored value is accepted without an error, but with another meaning.
     ///
-    /// Examples are two swapped arguments of one type, a list that becomes a set, and a field with a default that is
+    /// Examples are a stored list that becomes a set, and a field with a default that is
     /// renamed without an alias or moved into a nested struct. The lock cannot tell a renamed field from a replaced
     /// one, or two swapped types from a type that takes another's former name, so it reports those too.
     Misread,
@@ -24,7 +24,7 @@ pub enum Verdict {
     ///
     /// Examples are a method that is removed, renamed or retyped, a removed variant or `#[serde(default)]`, a narrowed
     /// or newly validated number, and a table that is renamed or gets another key type. A type with an
-    /// `Option<Option<_>>` is judged by the positional rules too, even with `named_values`.
+    /// `Option<Option<_>>` is judged by the positional rules too.
     Breaks,
     /// The new build reads all old values, but old builds cannot read some new ones. This matters during a rolling
     /// upgrade and after a rollback.
@@ -36,8 +36,8 @@ pub enum Verdict {
     OldBuildsCannotRead,
     /// Both builds work together. The change only needs to be recorded.
     ///
-    /// Examples are a new method, a renamed argument or type, an appended `#[evolve]` argument, and, with
-    /// `named_values`, a new field that has a default.
+    /// Examples are a new method, a renamed argument or type, a new `Option` in a message, and a new field with a
+    /// default in a named value.
     Compatible,
 }
 

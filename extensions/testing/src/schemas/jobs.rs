@@ -48,7 +48,7 @@ pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
                 _ if is_ambiguous => {
                     (Breaks, "was removed while another was added; waiting jobs fail")
                 }
-                (false, _) => (Breaks, "was removed; without `named_values`, waiting jobs fail"),
+                (false, _) => (Breaks, "was removed; with positional values, waiting jobs fail"),
                 (true, "option") => (Compatible, "was removed"),
                 (true, _) => (OldBuildsCannotRead, "was removed"),
             };

@@ -12,11 +12,13 @@ use super::{SchemaError, messages, stored};
 
 /// The first line. A change of the format needs a new number.
 const HEADER: &str =
-    "# Starlings schema lock, format 2. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
+    "# Starlings schema lock, format 3. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
 
-/// The first line up to release 0.1.4. The entries are the same.
-const HEADER_1: &str =
-    "# Starlings schema lock, format 1. Do not edit: run the test with STARLINGS_SCHEMAS=accept.";
+/// The first lines of the earlier formats, whose messages have no definitions.
+const EARLIER_HEADERS: [&str; 2] = [
+    "# Starlings schema lock, format 1. Do not edit: run the test with STARLINGS_SCHEMAS=accept.",
+    "# Starlings schema lock, format 2. Do not edit: run the test with STARLINGS_SCHEMAS=accept.",
+];
 
 /// The indentation of one level.
 const INDENT: &str = "  ";
@@ -38,16 +40,8 @@ struct Numbered {
     entry: Part,
 }
 
-/// What a lock file says about the build that wrote it.
-#[derive(Default)]
-pub(super) struct LockFile {
-    pub(super) entries: Vec<Part>,
-    /// Whether that build used Starlings 0.1.4 or earlier.
-    pub(super) is_from_0_1_4: bool,
-}
-
-/// Reads the file, or returns `None` if it does not exist.
-pub(super) fn read(path: &Path) -> Result<Option<LockFile>, SchemaError> {
+/// Reads the entries of the file, or returns `None` if it does not exist.
+pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
     let path = path.to_owned();
     let text = match fs::read_to_string(&path) {
         // Git and editors change line ends, and some add a byte order mark.
@@ -61,7 +55,7 @@ pub(super) fn read(path: &Path) -> Result<Option<LockFile>, SchemaError> {
     }
 
     match parse(&text).and_then(validate) {
-        Ok(entries) => Ok(Some(LockFile { entries, is_from_0_1_4: text.starts_with(HEADER_1) })),
+        Ok(entries) => Ok(Some(entries)),
         Err(Fault { line, reason }) => Err(SchemaError::Malformed { path, line, reason }),
     }
 }
@@ -92,7 +86,8 @@ fn append(part: &Part, depth: usize, text: &mut String) {
 }
 
 fn parse(text: &str) -> Result<Vec<Numbered>, Fault> {
-    if !matches!(text.lines().next(), Some(HEADER | HEADER_1)) {
+    let is_known = |header: &str| header == HEADER || EARLIER_HEADERS.contains(&header);
+    if !text.lines().next().is_some_and(is_known) {
         let reason = "it must begin with the header `# Starlings schema lock, format 2`".to_owned();
         return Err(Fault { line: 1, reason });
     }

@@ -1,9 +1,11 @@
 //! The entries of methods, spawns and functions, and the verdicts on their changes.
 //!
-//! Two builds exchange a message if they agree on its key, its check and the keys of the evolved arguments that both
-//! have. So these decide whether a change breaks the upgrade, and the described types say where the change is.
+//! An entry records the method's definition, and the runtime's comparison of two definitions decides whether a change breaks
+//! the upgrade. The described types are for readers of the file, and for the parts that nodes do not compare.
 
-use starlings_runtime::service::{Check, Operation, OperationKind, Positional, Shape};
+use starlings_runtime::service::{
+    Check, Comparison, Definition, Obstacle, Operation, OperationKind, Shape,
+};
 
 use super::difference::{Difference, Extent, differences};
 use super::part::{Part, escaped, from_hex, hex};
@@ -12,9 +14,12 @@ use super::{SchemaChange, SchemaError, Verdict, outline};
 
 const KEY: &str = "key";
 const CHECK: &str = "check";
-const EVOLVED_KEYS: &str = "evolved keys";
+const DEFINITION: &str = "definition";
 const ARGUMENTS: &str = "arguments";
 const REPLY: &str = "reply";
+
+/// Ends the kind of an entry whose actor has `evolve = true`.
+const LENIENT: &str = " by name";
 
 /// Describes one operation of the actor type or function `name`.
 pub(super) fn entry(
@@ -31,16 +36,16 @@ pub(super) fn entry(
             operation.signature.map_or("written by hand", |signature| signature.kind),
         ),
     };
+    if operation.is_lenient() {
+        entry.kind.push_str(LENIENT);
+    }
     entry.parts.push(Part::line(KEY, hex(&operation.key.0)));
     if !operation.check.0.is_empty() {
         entry.parts.push(Part::line(CHECK, hex(operation.check.0)));
     }
+    entry.parts.extend(operation.definition().map(|bytes| Part::line(DEFINITION, hex(bytes))));
     let Some(signature) = operation.signature else { return Ok(entry) };
-    if !signature.tails.is_empty() {
-        let keys = signature.tails.iter().map(|tail| hex(&tail.tail_key().to_le_bytes()));
-        entry.parts.push(Part::line(EVOLVED_KEYS, keys.collect::<Vec<_>>().join(" ")));
-    }
-    let shapes = signature.args.iter().chain(&signature.tails).zip(signature.names);
+    let shapes = signature.args.iter().zip(signature.names);
     let arguments = shapes.map(|(shape, name)| describe(&entry, shape, name, samples));
     let arguments = arguments.collect::<Result<Vec<_>, _>>()?;
     let reply = describe(&entry, &signature.reply, REPLY, samples)?;
@@ -80,6 +85,9 @@ pub(super) fn problem(entry: &Part) -> Option<&'static str> {
     if entry.part(CHECK).is_some_and(|check| from_hex(&check.kind).is_none()) {
         return Some("has a check that is not hexadecimal");
     }
+    if entry.part(DEFINITION).is_some() && definition(entry).is_none() {
+        return Some("has a definition that cannot be decoded");
+    }
     let is_miscounted = |it: &Part| it.kind != it.parts.len().to_string();
     entry.part(ARGUMENTS).is_some_and(is_miscounted).then_some("has a wrong number of arguments")
 }
@@ -94,12 +102,7 @@ pub(super) fn removed(entry: &Part) -> SchemaChange {
     SchemaChange::new(Verdict::Breaks, &entry.label, "", &text)
 }
 
-/// `positional` is set if the new entry is a method of an actor with `evolve`.
-pub(super) fn compare(
-    old: Option<&Part>,
-    new: &Part,
-    positional: Option<&Positional>,
-) -> Vec<SchemaChange> {
+pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
     let change =
         |verdict, path: &str, text: &str| SchemaChange::new(verdict, &new.label, path, text);
     let Some(old) = old else {
@@ -108,27 +111,86 @@ pub(super) fn compare(
     if old == new {
         return Vec::new();
     }
-    if old.kind == new.kind && new.kind.ends_with(" by name") {
-        return evolving_changes(old, new);
+
+    let [old_kind, new_kind] = [old, new].map(|entry| entry.kind.trim_end_matches(LENIENT));
+    let mut changes = if old.kind == new.kind && new.kind.ends_with(LENIENT) {
+        evolving_changes(old, new)
+    } else if let (Some(before), Some(after)) = (definition(old), definition(new)) {
+        if old_kind == new_kind {
+            changes_by_name((old, &before), (new, &after))
+        } else {
+            vec![refused(new, "", &format!("{old_kind} became {new_kind}"))]
+        }
+    } else if old.kind.strip_suffix(LENIENT) == Some(new_kind) {
+        // The old build sends no definition, so nothing is compared.
+        evolving_changes(old, new)
+    } else {
+        changes_by_position(old, new)
+    };
+    if changes.is_empty() {
+        changes.push(change(Verdict::Compatible, "", "its description changed"));
     }
-    if let Some(positional) = positional.filter(|_| !old.kind.ends_with(" by name")) {
-        let mut changes = compare(Some(old), &without_evolve(new, positional), None);
-        let text = "has gained `evolve = true`; change its types in a later release";
-        changes.push(change(Verdict::Compatible, "", text));
+    changes
+}
+
+fn definition(entry: &Part) -> Option<Definition> {
+    Definition::decode(&from_hex(entry.text_of(DEFINITION))?)
+}
+
+fn refused(entry: &Part, path: &str, text: &str) -> SchemaChange {
+    let error = if entry.label.starts_with("method ") { "BadMessage" } else { "BadArguments" };
+    SchemaChange::new(Verdict::Breaks, &entry.label, path, &format!("{text}; nodes answer {error}"))
+}
+
+/// Judges a method as two nodes do that exchange it by name, in both directions.
+fn changes_by_name(
+    (old, before): (&Part, &Definition),
+    (new, after): (&Part, &Definition),
+) -> Vec<SchemaChange> {
+    let obstacles = |writer, reader| {
+        let of_arguments = Comparison::of_arguments(writer, reader).obstacles;
+        of_arguments.into_iter().chain(Comparison::of_reply(writer, reader).obstacles)
+    };
+    let mut changes = Vec::new();
+    for Obstacle { path, text, .. } in obstacles(before, after) {
+        changes.push(refused(new, &path, &format!("from an old build, it {text}")));
+    }
+    for Obstacle { path, text, is_total } in obstacles(after, before) {
+        let text = format!("from this build, it {text}");
+        changes.push(if is_total {
+            refused(new, &path, &text)
+        } else {
+            SchemaChange::new(Verdict::OldBuildsCannotRead, &new.label, &path, &text)
+        });
+    }
+    if !changes.is_empty() {
         return changes;
     }
 
-    let found = type_differences(old, new);
-    if !do_nodes_agree(old, new) {
-        let error = if new.label.starts_with("method ") { "BadMessage" } else { "BadArguments" };
-        let breaks = |path: &str, text: &str| {
-            change(Verdict::Breaks, path, &format!("{text}; old nodes answer {error}"))
-        };
-        if found.is_empty() {
-            return vec![breaks("", "its signature changed")];
-        }
-        return found.iter().map(|it| breaks(&it.path, &it.text)).collect();
+    let labels = |entry| arguments(entry).iter().map(|argument| &argument.label);
+    if have_same_fingerprints(old, new) && labels(old).eq(labels(new)) {
+        // Only the samples can show a difference, in a part that nodes cannot trace.
+        return evolving_changes(old, new);
     }
+    let (before, after) = (as_struct(old), as_struct(new));
+    let compatible = |Difference { path, text, .. }| {
+        SchemaChange::new(Verdict::Compatible, &new.label, &path, &text)
+    };
+    differences(&before, &after, "").into_iter().map(compatible).collect()
+}
+
+/// Judges a method that one of the builds reads only by position, because it is written by hand or runs an earlier release.
+fn changes_by_position(old: &Part, new: &Part) -> Vec<SchemaChange> {
+    let found = type_differences(old, new);
+    if !have_same_fingerprints(old, new) {
+        if found.is_empty() {
+            return vec![refused(new, "", "its signature changed")];
+        }
+        return found.iter().map(|found| refused(new, &found.path, &found.text)).collect();
+    }
+
+    let change =
+        |verdict, path: &str, text: &str| SchemaChange::new(verdict, &new.label, path, text);
     let unnoticed = found.iter().map(|Difference { path, text, extent }| match extent {
         Extent::ContentShown => change(Verdict::Compatible, path, text),
         Extent::VariantAdded => change(Verdict::OldBuildsCannotRead, path, text),
@@ -136,39 +198,24 @@ pub(super) fn compare(
             change(Verdict::Misread, path, &format!("{text}; nodes do not compare this part"))
         }
     });
-    let mut changes: Vec<_> = unnoticed.chain(argument_changes(old, new)).collect();
-    if changes.is_empty() {
-        changes.push(change(Verdict::Compatible, "", "its description changed"));
-    }
-    changes
-}
-
-/// Reports a method that has gained `evolve` although the old build cannot read its messages then.
-pub(super) fn refuse_new_evolve(old: Option<&Part>, new: &Part) -> Option<SchemaChange> {
-    if old?.kind.ends_with(" by name") || !new.kind.ends_with(" by name") {
-        return None;
-    }
-
-    let text = "has gained `evolve = true`, but nodes of Starlings 0.1.4 answer BadMessage to that; first deploy this release of Starlings without the option, and accept the lock file with it";
-    Some(SchemaChange::new(Verdict::Breaks, &new.label, "", text))
-}
-
-/// The entry of a method as a build without `evolve` sees it.
-fn without_evolve(named: &Part, positional: &Positional) -> Part {
-    let mut entry = Part::line(&named.label, positional.kind);
-    entry.parts.push(Part::line(KEY, hex(&positional.key.0)));
-    if !positional.check().0.is_empty() {
-        entry.parts.push(Part::line(CHECK, hex(positional.check().0)));
-    }
-    entry.parts.extend(named.parts.iter().filter(|part| part.label != KEY).cloned());
-    entry
-}
-
-/// The changes to a method of an actor with `evolve`, whose arguments are found by name, like the fields of a struct.
-fn evolving_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
-    let [before, after] = [old, new].map(|entry| {
-        Part::new("struct", arguments(entry).iter().chain(entry.part(REPLY)).cloned().collect())
+    let moved = arguments(new).iter().enumerate().filter(|(index, argument)| {
+        let before = arguments(old).iter().position(|before| before.label == argument.label);
+        before.is_some_and(|before| before != *index)
     });
+    let text =
+        "has moved; the old build matches arguments by position, and reads it as another one";
+    let moved = moved.map(|(_, argument)| change(Verdict::Misread, &argument.label, text));
+    unnoticed.chain(moved).collect()
+}
+
+/// The arguments and the reply of an entry, as the fields of a struct.
+fn as_struct(entry: &Part) -> Part {
+    Part::new("struct", arguments(entry).iter().chain(entry.part(REPLY)).cloned().collect())
+}
+
+/// The changes to a method that nodes read by name without comparing its types, as with `evolve = true`.
+fn evolving_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
+    let [before, after] = [old, new].map(as_struct);
     let change = |Difference { path, text, extent }| {
         let (verdict, text) = match extent {
             Extent::ContentShown | Extent::Positional => (Verdict::Compatible, text),
@@ -183,37 +230,28 @@ fn evolving_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
     differences(&before, &after, "").into_iter().map(change).collect()
 }
 
-fn do_nodes_agree(old: &Part, new: &Part) -> bool {
+fn have_same_fingerprints(old: &Part, new: &Part) -> bool {
     let check = |entry: &Part| from_hex(entry.text_of(CHECK)).unwrap_or_default();
-    old.text_of(KEY) == new.text_of(KEY)
-        && Check(&check(old)).agrees_with(Check(&check(new)))
-        && evolved_keys(old).zip(evolved_keys(new)).all(|(old, new)| old == new)
-}
-
-fn evolved_keys(entry: &Part) -> impl Iterator<Item = &str> {
-    entry.text_of(EVOLVED_KEYS).split_whitespace()
+    old.text_of(KEY) == new.text_of(KEY) && Check(&check(old)).agrees_with(Check(&check(new)))
 }
 
 pub(super) fn arguments(entry: &Part) -> &[Part] {
     entry.part(ARGUMENTS).map_or(&[], |arguments| &arguments.parts)
 }
 
-/// The differences in the kind, the arguments and the reply. Evolved arguments that only one side has do not count.
+/// The differences in the kind, and in the arguments and the reply by position.
 fn type_differences(old: &Part, new: &Part) -> Vec<Difference> {
     let (Some(old_reply), Some(new_reply)) = (old.part(REPLY), new.part(REPLY)) else {
         return Vec::new();
     };
     let whole = |text| Difference { path: String::new(), text, extent: Extent::Changed };
     let mut found = differences(old_reply, new_reply, REPLY);
-    if old.kind != new.kind {
+    if old.kind != new.kind.trim_end_matches(LENIENT) {
         found.push(whole(format!("{} became {}", old.kind, new.kind)));
     }
-    let fixed = |entry| {
-        let len = arguments(entry).len().saturating_sub(evolved_keys(entry).count());
-        arguments(entry).iter().take(len).map(|it| it.label.as_str()).collect::<Vec<_>>()
-    };
-    let before = fixed(old);
-    let after = fixed(new);
+    let [before, after] = [old, new].map(|entry| {
+        arguments(entry).iter().map(|argument| argument.label.as_str()).collect::<Vec<_>>()
+    });
     if before.len() == after.len() {
         let pairs = arguments(old).iter().zip(arguments(new));
         found.extend(pairs.flat_map(|(old, new)| differences(old, new, &new.label)));
@@ -223,38 +261,4 @@ fn type_differences(old: &Part, new: &Part) -> Vec<Difference> {
         found.push(whole(format!("the arguments ({before}) became ({after})")));
     }
     found
-}
-
-/// The changes to the list of arguments that nodes accept: they compare neither names, nor the number of evolved ones.
-fn argument_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
-    let before = arguments(old);
-    let after = arguments(new);
-    let position = |all: &[Part], label: &str| all.iter().position(|it| it.label == label);
-    let mut changes = Vec::new();
-    let mut note = |verdict, argument: &Part, text: &str| {
-        changes.push(SchemaChange::new(verdict, &new.label, &argument.label, text));
-    };
-    for (index, argument) in after.iter().enumerate() {
-        match (position(before, &argument.label), before.get(index)) {
-            (Some(was), _) if was == index => {}
-            (Some(_), _) => note(
-                Verdict::Misread,
-                argument,
-                "has moved; arguments are matched by position, so the other build reads it as another one",
-            ),
-            (None, Some(other)) if position(after, &other.label).is_some() => {}
-            (None, Some(other)) => {
-                note(Verdict::Compatible, argument, &format!("was renamed from `{}`", other.label));
-            }
-            (None, None) => {
-                note(Verdict::Compatible, argument, "was appended; old nodes ignore it");
-            }
-        }
-    }
-    for argument in before.iter().skip(after.len()) {
-        if position(after, &argument.label).is_none() {
-            note(Verdict::Compatible, argument, "was removed; old nodes use its default");
-        }
-    }
-    changes
 }

@@ -259,8 +259,8 @@ impl Writer {
         let runtime = Builder::new_current_thread().enable_time().build();
         let runtime = runtime.expect("a runtime without threads and sockets needs no resources");
         let mut parts = node_parts();
-        if has_named_values {
-            parts.named_values();
+        if !has_named_values {
+            parts.positional_values();
         }
         let node = {
             let _entered = runtime.enter();

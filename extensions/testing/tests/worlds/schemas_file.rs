@@ -32,7 +32,6 @@ impl Till {
         Self
     }
     #[call]
-    #[evolve(1)]
     fn sell(&self, _order: Order, _tip: u8) -> bool {
         true
     }
@@ -73,8 +72,9 @@ fn the_file_has_golden_text() {
 }
 
 #[test]
-fn a_file_without_the_outlines_of_stored_types_shows_no_change() {
-    assert_eq!(schemas().compare("tests/worlds/schemas_file/without_outline.lock").unwrap(), []);
+fn a_file_without_the_outlines_of_stored_types_shows_no_change_of_them() {
+    let changes = schemas().compare("tests/worlds/schemas_file/without_outline.lock").unwrap();
+    assert!(changes.iter().all(|change| change.to_string().contains("shop.till")), "{changes:?}");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_damaged_file_is_refused_with_its_cause() {
         assert!(error.contains(cause), "{error}");
     };
     refused("", "line 1: it must begin with the header");
-    refused(&GOLDEN.replace("format 2", "format 3"), "line 1: it must begin with the header");
+    refused(&GOLDEN.replace("format 3", "format 4"), "line 1: it must begin with the header");
     refused(&GOLDEN.replacen("  key", "<<<<<<< HEAD\n  key", 1), "merge conflict at line 4");
     refused(&GOLDEN.replacen("  key", "oops\n  key", 1), "line 4: a line must have the form");
     refused(&GOLDEN.replacen("  key", "      key", 1), "line 4: the line is indented too far");

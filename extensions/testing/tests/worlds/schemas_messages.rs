@@ -37,6 +37,12 @@ struct Order<Id, Cents> {
     cents: Cents,
 }
 
+#[derive(Serialize, Deserialize)]
+struct Cents(u32);
+
+#[derive(Serialize, Deserialize)]
+struct Euros(u32);
+
 till!(first { #[call] fn sell(&self, order: Order<u64, u32>) -> String { order.cents.to_string() } });
 till!(signed { #[call] fn sell(&self, order: Order<u64, i32>) -> String { order.cents.to_string() } });
 till!(renamed { #[call] fn vend(&self, order: Order<u64, u32>) -> String { order.cents.to_string() } });
@@ -49,9 +55,12 @@ till!(validated { #[call] fn sell(&self, order: Order<Iban, u32>) -> String { or
 till!(validated_signed { #[call] fn sell(&self, order: Order<Iban, i32>) -> String { order.cents.to_string() } });
 till!(paired { #[call] fn sell(&self, order: (Iban, u32)) -> String { order.1.to_string() } });
 till!(paired_signed { #[call] fn sell(&self, order: (Iban, i32)) -> String { order.1.to_string() } });
-till!(evolving { #[call] #[evolve(1)] fn sell(&self, cents: u32) -> u32 { cents } });
-till!(tipped { #[call] #[evolve(1)] fn sell(&self, cents: u32, tip: u32) -> u32 { cents + tip } });
-till!(tipped_text { #[call] #[evolve(1)] fn sell(&self, cents: u32, tip: String) -> u32 { drop(tip); cents } });
+till!(evolving { #[call] fn sell(&self, cents: u32) -> u32 { cents } });
+till!(tipped { #[call] fn sell(&self, cents: u32, tip: Option<u32>) -> u32 { cents + tip.unwrap_or(0) } });
+till!(tipped_text { #[call] fn sell(&self, cents: u32, tip: Option<String>) -> u32 { drop(tip); cents } });
+till!(always_tipped { #[call] fn sell(&self, cents: u32, tip: u32) -> u32 { cents + tip } });
+till!(in_cents { #[call] fn sell(&self, price: Cents) -> u32 { price.0 } });
+till!(in_euros { #[call] fn sell(&self, price: Euros) -> u32 { price.0 } });
 till!(ordered { #[call] fn sell(&self, count: u32, cents: u32) -> String { format!("{count} at {cents}") } });
 till!(swapped { #[call] fn sell(&self, cents: u32, count: u32) -> String { format!("{count} at {cents}") } });
 
@@ -72,6 +81,7 @@ till!(named, evolve { #[call] fn sell(&self, count: u32, cents: u32) -> String {
 till!(named_noted, evolve {
     #[call] fn sell(&self, note: Option<u8>, cents: u32, count: u32) -> String { format!("{count} at {cents}, {note:?}") }
 });
+till!(named_tipped, evolve { #[call] fn sell(&self, count: u32, cents: u32, _tip: u32) -> String { format!("{count} at {cents}") } });
 till!(named_text, evolve { #[call] fn sell(&self, count: u32, cents: String) -> String { cents + &count.to_string() } });
 till!(refusing, evolve { #[call] fn open(&self, _is_jammed: bool) -> Refusal { Refusal::Closed } });
 till!(jamming, evolve {
@@ -141,38 +151,52 @@ async fn an_added_method_and_a_renamed_argument_are_compatible() {
     use extended::TillMethods;
     let changes = verdicts::<first::Till, extended::Till>();
     assert_worst(&changes, Compatible, "shop.till count: was added");
-    assert_eq!(changes[1].to_string(), "shop.till sell, sale: was renamed from `order`");
+    assert!(changes.iter().any(|change| change.to_string().starts_with("shop.till sell, sale")));
     let old = across::<extended::Till, first::Till>().await;
     assert_eq!(old.sell(Order { id: 1, cents: 5 }).await.unwrap(), "5");
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_evolved_argument_can_be_appended_and_removed() {
+async fn an_optional_argument_can_be_appended_and_removed() {
     let appended = verdicts::<evolving::Till, tipped::Till>();
-    assert_worst(&appended, Compatible, "shop.till sell, tip: was appended");
+    assert_worst(&appended, Compatible, "shop.till sell, tip: was added");
     let removed = verdicts::<tipped::Till, evolving::Till>();
     assert_worst(&removed, Compatible, "shop.till sell, tip: was removed");
     let old = across::<tipped::Till, evolving::Till>().await;
-    assert_eq!(tipped::TillMethods::sell(&old, 5, 1).await.unwrap(), 5);
+    assert_eq!(tipped::TillMethods::sell(&old, 5, Some(1)).await.unwrap(), 5);
     let new = across::<evolving::Till, tipped::Till>().await;
     assert_eq!(evolving::TillMethods::sell(&new, 5).await.unwrap(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retyped_evolved_argument_breaks_the_upgrade() {
+async fn a_retyped_optional_argument_breaks_the_upgrade() {
     use tipped_text::TillMethods;
     let changes = verdicts::<tipped::Till, tipped_text::Till>();
-    assert_worst(&changes, Breaks, "shop.till sell, tip: u32 became string");
-    assert_bad_message(across::<tipped_text::Till, tipped::Till>().await.sell(5, "1".into()).await);
+    let text = "shop.till sell, tip: from an old build, it is sent as u32, but read as string";
+    assert_worst(&changes, Breaks, text);
+    assert_bad_message(across::<tipped_text::Till, tipped::Till>().await.sell(5, None).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retyped_field_breaks_the_upgrade() {
-    use signed::TillMethods;
-    let text = "shop.till sell, order.cents: u32 became i32; old nodes answer BadMessage";
+async fn a_new_required_argument_and_another_newtype_break_the_upgrade() {
+    let changes = verdicts::<evolving::Till, always_tipped::Till>();
+    assert_worst(&changes, Breaks, "shop.till sell, tip: from an old build, it is required");
+    let old = across::<always_tipped::Till, evolving::Till>().await;
+    assert_bad_message(always_tipped::TillMethods::sell(&old, 5, 1).await);
+
+    assert_worst(&verdicts::<in_euros::Till, in_cents::Till>(), Breaks, "shop.till sell, price");
+    let old = across::<in_cents::Till, in_euros::Till>().await;
+    assert_bad_message(in_cents::TillMethods::sell(&old, Cents(500)).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_field_that_cannot_hold_all_old_values_breaks_the_upgrade() {
+    use first::TillMethods;
+    let text = "shop.till sell, order.cents: from an old build, it must fit the receiver's i32";
     assert_worst(&verdicts::<first::Till, signed::Till>(), Breaks, text);
-    let old = across::<signed::Till, first::Till>().await;
-    assert_bad_message(old.sell(Order { id: 1, cents: 5 }).await);
+    let new = across::<first::Till, signed::Till>().await;
+    assert_eq!(new.sell(Order { id: 1, cents: 5 }).await.unwrap(), "5");
+    assert_bad_message(new.sell(Order { id: 1, cents: u32::MAX }).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -188,8 +212,7 @@ async fn a_renamed_method_breaks_the_upgrade() {
 async fn a_call_that_becomes_a_cast_breaks_the_upgrade() {
     use first::TillMethods;
     let changes = verdicts::<first::Till, silent::Till>();
-    assert_worst(&changes, Breaks, "shop.till sell, reply: string became ()");
-    assert!(changes[1].to_string().starts_with("shop.till sell: call became cast"));
+    assert_worst(&changes, Breaks, "shop.till sell: call became cast");
     let new = across::<first::Till, silent::Till>().await;
     assert_bad_message(new.sell(Order { id: 1, cents: 5 }).await);
 }
@@ -198,37 +221,38 @@ async fn a_call_that_becomes_a_cast_breaks_the_upgrade() {
 async fn a_field_after_a_validated_one_is_compared_without_a_sample() {
     use validated_signed::TillMethods;
     let changes = verdicts::<validated::Till, validated_signed::Till>();
-    assert_worst(&changes, Breaks, "shop.till sell, order.cents: u32 became i32");
+    assert_worst(&changes, Breaks, "shop.till sell, order.cents: from an old build");
     let old = across::<validated_signed::Till, validated::Till>().await;
-    assert_bad_message(old.sell(Order { id: iban(), cents: 5 }).await);
+    assert_bad_message(old.sell(Order { id: iban(), cents: -5 }).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sample_reveals_a_tuple_element_that_nodes_misread() {
+async fn a_sample_reveals_a_tuple_element_that_nodes_do_not_compare() {
     use paired::TillMethods;
     let error = lock::<paired::Till>().accept(tempfile::tempdir().unwrap().path().join("lock"));
     assert!(matches!(error, Err(SchemaError::NeedsSample { unseen, .. }) if unseen == "`order.1`"));
 
     let old = lock::<paired::Till>().sample((iban(), 1_u32));
     let new = lock::<paired_signed::Till>().sample((iban(), 1_i32));
-    assert_worst(&changes(&old, &new), Misread, "shop.till sell, order.1: u32 became i32");
+    assert_worst(&changes(&old, &new), Breaks, "shop.till sell, order.1: u32 became i32");
     let new = across::<paired::Till, paired_signed::Till>().await;
-    assert_eq!(new.sell((iban(), 1001)).await.unwrap(), "-501");
+    assert_eq!(new.sell((iban(), 1001)).await.unwrap(), "1001");
+    assert_bad_message(new.sell((iban(), u32::MAX)).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn swapped_arguments_of_one_type_are_misread() {
+async fn swapped_arguments_of_one_type_keep_their_meaning() {
     use ordered::TillMethods;
     let changes = verdicts::<ordered::Till, swapped::Till>();
-    assert_worst(&changes, Misread, "shop.till sell, cents: has moved");
+    assert_worst(&changes, Compatible, "shop.till sell: the order");
     let new = across::<ordered::Till, swapped::Till>().await;
-    assert_eq!(new.sell(2, 500).await.unwrap(), "500 at 2");
+    assert_eq!(new.sell(2, 500).await.unwrap(), "2 at 500");
 }
 
 #[tokio::test(start_paused = true)]
 async fn changed_arguments_of_init_break_the_upgrade() {
     let changes = verdicts::<Numbered, first::Till>();
-    let text = "spawn shop.till: the arguments (number) became (); old nodes answer BadArguments";
+    let text = "spawn shop.till, number: from an old build, it is no `Option`";
     assert_worst(&changes, Breaks, text);
     let Nodes { client, server } = Nodes::start(NodeBuilder::spawnable::<Numbered>).await;
     let spawned = client.on(server.name()).spawn::<first::Till>(()).await;
@@ -252,14 +276,14 @@ async fn a_type_or_function_that_is_not_registered_any_more_breaks_the_upgrade()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retyped_output_of_a_function_breaks_the_upgrade() {
+async fn old_builds_cannot_read_all_values_of_a_wider_output() {
     let old = Schemas::of(&builder().function(total));
     let changes = changes(&old, &Schemas::of(&builder().function(wide_total)));
-    let text = "function shop.total, reply: u32 became u64; old nodes answer BadArguments";
-    assert_worst(&changes, Breaks, text);
-    let Nodes { client, server } = Nodes::start(|builder| builder.function(total)).await;
-    let output = client.on(server.name()).run(wide_total, vec![1]).await;
-    assert!(matches!(output, Err(RunError::BadArguments(_))), "{output:?}");
+    assert_worst(&changes, OldBuildsCannotRead, "function shop.total, reply: from this build");
+    let Nodes { client, server } = Nodes::start(|builder| builder.function(wide_total)).await;
+    assert_eq!(client.on(server.name()).run(total, vec![1]).await, Ok(1));
+    let output = client.on(server.name()).run(total, vec![u32::MAX, 1]).await;
+    assert!(matches!(output, Err(RunError::BadOutput(_))), "{output:?}");
 }
 
 #[test]
@@ -310,36 +334,32 @@ async fn with_evolve_an_argument_of_another_type_breaks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn turning_on_evolve_is_compatible_unless_the_method_changes_too() {
-    use ordered::TillMethods;
+async fn evolve_is_lenient_only_if_both_builds_have_it() {
+    use named_tipped::TillMethods;
     assert_worst(&verdicts::<ordered::Till, named::Till>(), Compatible, "shop.till sell");
-    assert_eq!(across::<ordered::Till, named::Till>().await.sell(2, 5).await.unwrap(), "2 at 5");
+    assert_worst(&verdicts::<ordered::Till, named_tipped::Till>(), Breaks, "shop.till sell");
+    assert_bad_message(across::<named_tipped::Till, ordered::Till>().await.sell(2, 5, 1).await);
 
-    assert_worst(&verdicts::<swapped::Till, named::Till>(), Misread, "shop.till sell");
-    assert_worst(&verdicts::<ordered::Till, named_noted::Till>(), Breaks, "shop.till sell");
-    assert_bad_message(across::<ordered::Till, named_noted::Till>().await.sell(2, 5).await);
+    let lenient = across::<named_tipped::Till, named::Till>().await;
+    assert_eq!(lenient.sell(2, 5, 1).await.unwrap(), "2 at 5");
 }
 
+/// Goal: a file without definitions comes from a build that reads only by position.
 #[test]
-fn beside_release_0_1_4_only_a_spawnable_type_can_gain_evolve() {
+fn beside_release_0_1_8_no_method_may_change() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("schemas.lock");
-    let since_0_1_4 = |old: &Schemas, new: &Schemas| {
+    let since_0_1_8 = |old: &Schemas, new: &Schemas| {
         old.accept(&path).unwrap();
-        let text = std::fs::read_to_string(&path).unwrap();
-        std::fs::write(&path, text.replace("format 2", "format 1")).unwrap();
+        let text = std::fs::read_to_string(&path).unwrap().replace("format 3", "format 2");
+        let lines = text.split_inclusive('\n').filter(|line| !line.starts_with("  definition: "));
+        std::fs::write(&path, lines.collect::<String>()).unwrap();
         new.compare(&path).unwrap()
     };
-    let spawnable = since_0_1_4(&lock::<ordered::Till>(), &lock::<named::Till>());
-    assert_worst(&spawnable, Compatible, "shop.till sell");
 
-    let old = Schemas::of(&builder()).actor::<ordered::Till>();
-    let new = Schemas::of(&builder()).actor::<named::Till>();
-    assert_worst(
-        &since_0_1_4(&old, &new),
-        Breaks,
-        "shop.till sell: has gained `evolve = true`, but",
-    );
-    assert_worst(&changes(&old, &new), Compatible, "shop.till sell");
-    assert!(since_0_1_4(&new, &new).is_empty());
+    let ordered = lock::<ordered::Till>();
+    assert_worst(&since_0_1_8(&ordered, &ordered), Compatible, "shop.till sell");
+    assert_worst(&since_0_1_8(&ordered, &lock::<swapped::Till>()), Misread, "shop.till sell");
+    let added = since_0_1_8(&lock::<evolving::Till>(), &lock::<tipped::Till>());
+    assert_worst(&added, Breaks, "shop.till sell: the arguments (cents) became (cents, tip)");
 }

@@ -64,7 +64,7 @@ use Setting::{Named, Positional};
 impl Setting {
     fn builder(self) -> NodeBuilder {
         match self {
-            Positional => builder(),
+            Positional => builder().positional_values(),
             Named => builder().named_values(),
         }
     }
@@ -91,7 +91,7 @@ impl Setting {
 
 #[tokio::test(start_paused = true)]
 async fn a_changed_kind_of_key_breaks_the_upgrade() {
-    let new = Schemas::of(&builder()).table::<String, Order>("orders");
+    let new = Schemas::of(&builder().positional_values()).table::<String, Order>("orders");
     let text = "table orders, key: u64 became text; opening the table fails with WrongKey";
     assert_worst(&changes(&Positional.lock::<Order>(), &new), Breaks, text);
     let node = builder().start().await.unwrap();
@@ -301,7 +301,7 @@ fn an_alias_that_is_removed_two_releases_later_is_noticed() {
 fn a_variant_that_refuses_made_up_values_needs_a_sample() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("schemas.lock");
-    let lock = || Schemas::of(&builder()).stored::<Payment>("payments");
+    let lock = || Schemas::of(&builder().positional_values()).stored::<Payment>("payments");
     for schemas in [lock(), lock().sample(Payment::Cash)] {
         let error = schemas.accept(&path).unwrap_err().to_string();
         assert!(error.starts_with("stored payments needs a sample"), "{error}");

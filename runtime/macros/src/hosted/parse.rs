@@ -34,7 +34,7 @@ pub(super) struct Variant {
     pub(super) is_local: bool,
     /// Its `#[cfg]` attributes.
     pub(super) conditions: Vec<Attribute>,
-    /// Its documentation and its `#[evolve]`, which the method gets.
+    /// Its documentation, which the method gets.
     pub(super) attributes: Vec<Attribute>,
 }
 
@@ -133,8 +133,7 @@ impl Reader<'_> {
         let is_local = take_local(attrs).is_some();
         let named = |name: &'static str| move |attr: &&Attribute| attr.path().is_ident(name);
         let conditions = attrs.iter().filter(named("cfg")).cloned().collect();
-        let mut attributes: Vec<_> = attrs.iter().filter(named("doc")).cloned().collect();
-        attributes.extend(attrs.extract_if(.., |attr| attr.path().is_ident("evolve")));
+        let attributes = attrs.iter().filter(named("doc")).cloned().collect();
 
         // `Reply<T>` is a common alias of the port. Beside a port, it is a type of the program.
         let has_port = written.iter().any(|field| type_argument(&field.ty, PORT).is_some());

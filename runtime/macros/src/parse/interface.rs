@@ -11,7 +11,7 @@ use syn::{
 use super::mark::{Mark, take_mark};
 use super::{
     Actor, Function, Options, concrete, function, mistakes, needs_self, strip_items_reference,
-    take_evolve, take_items, take_local,
+    take_items, take_local,
 };
 
 /// A trait that actors implement.
@@ -110,11 +110,8 @@ fn handler(item: &mut ImplItem, ty: &Type) -> Result<Handler> {
         return Err(Error::new(item.span(), "the impl of an interface must have only its methods"));
     };
     let at = written.sig.ident.span();
-    if take_evolve(written)?.is_some() || take_local(&mut written.attrs).is_some() {
-        return Err(Error::new(
-            at,
-            "#[evolve] and #[local] must be placed on the method in the trait",
-        ));
+    if take_local(&mut written.attrs).is_some() {
+        return Err(Error::new(at, "#[local] must be placed on the method in the trait"));
     }
     let guard = match take_mark(written)? {
         Some((Mark::Info, _)) => {

@@ -1,5 +1,7 @@
 //! Encodes the fields and elements of compound values, such as structs and sequences.
 
+use std::any::type_name;
+
 use postcard::ser_flavors::Flavor;
 use serde::ser::{
     Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
@@ -21,6 +23,7 @@ impl<F: Flavor, N: Observer> Parts<'_, F, N> {
     #[inline]
     fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
         self.encoder.observer.part(self.position, self.next);
+        self.encoder.observer.rust_type(type_name::<T>());
         self.next += 1;
         value.serialize(&mut *self.encoder)
     }
@@ -34,6 +37,7 @@ impl<F: Flavor, N: Observer> Parts<'_, F, N> {
         number: u64,
     ) -> Result<(), Refused> {
         self.encoder.observer.part(self.position, number);
+        self.encoder.observer.rust_type(type_name::<T>());
         value.serialize(&mut *self.encoder)
     }
 }
@@ -51,6 +55,7 @@ macro_rules! in_order {
 
             #[inline]
             fn end(self) -> Result<(), Refused> {
+                self.encoder.levels_left += 1;
                 Ok(())
             }
         }
@@ -85,6 +90,7 @@ macro_rules! by_name {
 
             #[inline]
             fn end(self) -> Result<(), Refused> {
+                self.encoder.levels_left += 1;
                 Ok(())
             }
         }
@@ -107,6 +113,7 @@ impl<F: Flavor, N: Observer> SerializeSeq for Parts<'_, F, N> {
 
     #[inline]
     fn end(self) -> Result<(), Refused> {
+        self.encoder.levels_left += 1;
         Ok(())
     }
 }
@@ -127,6 +134,7 @@ impl<F: Flavor, N: Observer> SerializeMap for Parts<'_, F, N> {
 
     #[inline]
     fn end(self) -> Result<(), Refused> {
+        self.encoder.levels_left += 1;
         Ok(())
     }
 }

@@ -62,7 +62,7 @@ pub(super) trait Summary: Clone {
 }
 
 pub(super) fn summarize<S: Summary>(shape: &Shape) -> S {
-    let mut walk = Walk { shape, path: Vec::new(), named: OrdMap::new(), attempts: 0 };
+    let mut walk = Walk { finder: Finder::new(shape), named: OrdMap::new() };
     walk.digest(&mut Samples::default()).unwrap_or_else(S::absent)
 }
 
@@ -84,24 +84,32 @@ impl Summary for Digest {
 
 /// A depth-first walk over one type.
 struct Walk<'a, S> {
-    shape: &'a Shape,
-    path: Vec<Step>,
+    finder: Finder<'a>,
     /// The named types seen so far, by visitor and word. Inside itself, a recursive type is represented by its word
     /// alone.
     named: OrdMap<(&'static str, String), S>,
+}
+
+/// Finds out what a type reads at the end of a path.
+pub(super) struct Finder<'a> {
+    shape: &'a Shape,
+    pub(super) path: Vec<Step>,
     attempts: usize,
 }
 
 /// The error for a path whose end cannot be reached.
-struct Hidden;
+pub(super) struct Hidden;
 
 impl<S: Summary> Walk<'_, S> {
     /// Returns the summary of the part at the end of the path, or `None` if the type reads nothing there. Afterwards,
     /// `samples` holds choices that lead to that part, which are a starting point for the next element of the same
     /// tuple.
     fn digest(&mut self, samples: &mut Samples) -> Option<S> {
-        let Ok(found) = self.find(samples) else { return Some(S::hidden()) };
-        let Found { word, parts, visitor } = found?;
+        let Ok(attempt) = self.finder.run(samples, &Attempt::default) else {
+            return Some(S::hidden());
+        };
+        let Found { word, parts, visitor } = attempt.found?;
+        let word = word.to_string();
         let name = visitor.map(|visitor| (visitor, word.clone()));
         if let Some(name) = &name {
             if let Some(known) = self.named.get(name) {
@@ -118,30 +126,40 @@ impl<S: Summary> Walk<'_, S> {
 
     fn part(&mut self, part: usize, samples: &mut Samples) -> S {
         let by = |is_by_name| {
-            self.path.push(Step { part, is_by_name });
+            self.finder.path.push(Step { part, is_by_name });
             let digest = self.digest(samples);
-            self.path.pop();
+            self.finder.path.pop();
             digest
         };
         [true, false].into_iter().find_map(by).unwrap_or_else(S::absent)
     }
+}
+
+impl<'a> Finder<'a> {
+    pub(super) const fn new(shape: &'a Shape) -> Self {
+        Self { shape, path: Vec::new(), attempts: 0 }
+    }
 
     /// Runs the type's `Deserialize` along the path, and retries with other samples for as long as they are rejected.
-    fn find(&mut self, samples: &mut Samples) -> Result<Option<Found>, Hidden> {
+    pub(super) fn run(
+        &mut self,
+        samples: &mut Samples,
+        begin: &dyn Fn() -> Attempt,
+    ) -> Result<Attempt, Hidden> {
         for _ in 0..SAMPLES_MAX {
             self.attempts += 1;
             if self.attempts > ATTEMPTS_MAX || self.path.len() > PATH_LEN_MAX {
                 break;
             }
             samples.rewind();
-            let mut attempt = Attempt { samples: samples.clone(), ..Attempt::default() };
+            let mut attempt = Attempt { samples: samples.clone(), ..begin() };
             let tracer = Tracer { attempt: &mut attempt, path: &self.path };
             catch_panic(|| (self.shape.trace)(tracer)).map_err(|_| Hidden)?;
-            *samples = attempt.samples;
+            *samples = std::mem::take(&mut attempt.samples);
             match attempt.refused_after {
                 Some(kept) if samples.advance(kept) => {}
                 Some(_) => break,
-                None => return Ok(attempt.found),
+                None => return Ok(attempt),
             }
         }
         Err(Hidden)

@@ -8,22 +8,19 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use super::{DEPTH_MAX, too_deep};
 use crate::codec::Refused;
-
-/// The maximum depth of the walk. It also counts options and newtypes, which use stack but add no nesting level to the
-/// bytes.
-const STEPS_MAX: usize = 4 * DEPTH_MAX;
+use crate::codec::nesting::LEVELS_MAX;
 
 /// Whether the value contains a `Some` whose content is written as nil, like `None`.
 pub(super) fn loses_some<T: Serialize + ?Sized>(value: &T) -> Result<bool, Refused> {
-    let mut walk = Walk { steps: 0, loses_some: false };
+    let mut walk = Walk { levels: 0, loses_some: false };
     value.serialize(&mut walk)?;
     Ok(walk.loses_some)
 }
 
 struct Walk {
-    steps: usize,
+    /// Counted as the positional encoder does.
+    levels: usize,
     loses_some: bool,
 }
 
@@ -36,13 +33,19 @@ enum Part {
 
 impl Walk {
     #[inline]
-    fn enter<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<Part, Refused> {
-        if self.steps == STEPS_MAX {
-            return Err(Refused::new(too_deep()));
+    fn open_level(&mut self) -> Result<(), Refused> {
+        if self.levels == LEVELS_MAX {
+            return Err(Refused::too_deep());
         }
-        self.steps += 1;
+        self.levels += 1;
+        Ok(())
+    }
+
+    #[inline]
+    fn enter<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<Part, Refused> {
+        self.open_level()?;
         let part = value.serialize(&mut *self);
-        self.steps -= 1;
+        self.levels -= 1;
         part
     }
 }
@@ -60,6 +63,7 @@ macro_rules! containers {
     ($($method:ident($($argument:ty),*);)*) => {$(
         #[inline]
         fn $method(self, $(_: $argument),*) -> Result<Self, Refused> {
+            self.open_level()?;
             Ok(self)
         }
     )*};
@@ -122,7 +126,7 @@ impl Serializer for &mut Walk {
         _: &'static str,
         value: &T,
     ) -> Result<Part, Refused> {
-        self.enter(value)
+        value.serialize(self)
     }
 
     #[inline]
@@ -151,12 +155,13 @@ macro_rules! parts {
             $(
                 #[inline]
                 fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? value: &T) -> Result<(), Refused> {
-                    self.enter(value).map(drop)
+                    value.serialize(&mut **self).map(drop)
                 }
             )*
 
             #[inline]
             fn end(self) -> Result<Part, Refused> {
+                self.levels -= 1;
                 Ok(Part::Other)
             }
         }

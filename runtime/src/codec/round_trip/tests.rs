@@ -143,7 +143,7 @@ fn choices_that_came_back_are_known() {
     let Verdict::Learning(known) = travel(&[HashMap::new(), ids.clone()]) else { panic!() };
     let are_known = |value: &HashMap<Id, Renamed>| {
         let mut choices = Choices::of(Some(&known));
-        codec::append_observed(value, &mut Vec::new(), &mut choices).unwrap();
+        codec::append_observed(value, &mut Vec::new(), &mut choices, LEVELS_MAX).unwrap();
         choices.are_known
     };
     assert!(are_known(&ids) && are_known(&HashMap::new()));

@@ -64,7 +64,7 @@ impl Router {
         }
 
         self.note_wait();
-        self.context.locator.relay(&self.key, &|| RelayedCall::of(&self.context.node, message))
+        self.context.locator.relay(&self.key, &|| RelayedCall::of(message))
     }
 
     /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an

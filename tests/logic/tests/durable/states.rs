@@ -56,7 +56,7 @@ pub(super) async fn deploy(
     let own = world.clone();
     let startup = async move |builder| {
         let builder = with_store(builder, store, &own);
-        let node = if has_names { builder.named_values() } else { builder }.start().await?;
+        let node = if has_names { builder } else { builder.positional_values() }.start().await?;
         keep_old_format(&own, &node, if store == Store::File { Store::OldVoters } else { store })
             .await?;
         Supervisor::one_for_one().child(child.clone()).start(&node).await?;

@@ -75,7 +75,7 @@ async fn spread_without_spawnable_names_the_missing_registration() {
 
 #[tokio::test(start_paused = true)]
 async fn a_counter_that_is_read_as_another_type_asks_for_i64() {
-    for builder in [Node::builder("a@h"), Node::builder("a@h").named_values()] {
+    for builder in [Node::builder("a@h").positional_values(), Node::builder("a@h")] {
         let node = builder.start().await.unwrap();
         let cache = node.open_cache("visits").await.unwrap();
         cache.increment("home", 3).unwrap();

@@ -20,7 +20,6 @@ impl Forum {
         Self
     }
     #[cast]
-    #[evolve(1)]
     fn set(&self, _status: u32, _: u8, reply: String) {
         drop(reply);
     }
@@ -43,8 +42,7 @@ impl Plain {
         Self
     }
     #[cast]
-    #[evolve(1)]
-    fn set(&self, _first: u32) {}
+    fn set(&self, _first: u32, _second: u8, _third: String) {}
 }
 
 #[tokio::test(start_paused = true)]

@@ -151,7 +151,6 @@ impl Keeper {
     }
 
     #[cast]
-    #[evolve(1)]
     fn evolved(&mut self, number: u8, value: Option<Shifted>) {
         self.0.push(format!("{number} {value:?}"));
     }

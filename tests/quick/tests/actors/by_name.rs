@@ -23,7 +23,6 @@ impl Echo {
     }
 
     #[call]
-    #[evolve(2)]
     fn echo(&self, receipt: Receipt, after: u8, tail: Value) -> (Receipt, u8, Value, Value) {
         (receipt, after, tail, self.0.clone())
     }

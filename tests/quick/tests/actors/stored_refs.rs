@@ -2,7 +2,7 @@
 //!
 //! Never change these bytes: users have them in their tables, caches and databases.
 
-use starlings_runtime::service::{Form, NAMED_FORM, encode_named};
+use starlings_runtime::service::{Form, NAMED_FORM, encode_kept};
 use starlings_runtime::{CallError, Node, Ref, RefError, Supervisor, spec};
 
 use crate::bridge::Bridge;
@@ -41,8 +41,8 @@ impl Golden {
     /// Checks that this build writes the same bytes, which an earlier release must be able to read after a rollback.
     fn assert_written_for(&self, counter: &Ref<Counter>, node: &Node) {
         let (bytes, form) = node.encode_stored(counter, usize::MAX, &[]).unwrap();
-        assert_eq!((bytes.as_slice(), form), (self.positional, POSITIONAL_FORM));
-        assert_eq!(encode_named(counter).unwrap(), self.named);
+        assert_eq!((bytes.as_slice(), form), (self.named, NAMED_FORM));
+        assert_eq!(encode_kept(counter).unwrap().0, self.positional);
     }
 }
 

@@ -1,6 +1,6 @@
 //! A voter with a file, which the process tests of tables kill, pause, partition and restart.
 //!
-//! Usage: `teller-node NAME FILE PEER ADDRESS [--named-values]`. It prints its own address, and then serves the requests
+//! Usage: `teller-node NAME FILE PEER ADDRESS`. It prints its own address, and then serves the requests
 //! on its standard input concurrently. It shuts down gracefully on SIGTERM.
 //!
 //! `.ci/upgrade` also builds it against the previous release, so it must use no newer API.

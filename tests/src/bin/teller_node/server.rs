@@ -41,8 +41,8 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
 
 async fn start() -> Result<Node, Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [name, file, peer, address, flags @ ..] = &args[..] else {
-        return Err("usage: teller-node NAME FILE PEER ADDRESS [--named-values]".into());
+    let [name, file, peer, address] = &args[..] else {
+        return Err("usage: teller-node NAME FILE PEER ADDRESS".into());
     };
     let builder = Node::builder(name)
         .cookie("the cookie of the tellers")
@@ -51,11 +51,6 @@ async fn start() -> Result<Node, Box<dyn Error>> {
         .full_mesh(false)
         .keep_connected(peer, address)
         .tables(TablesConfig::voters(TELLERS).stored_in(file));
-    let builder = match flags {
-        [] => builder,
-        [flag] if flag == "--named-values" => builder.named_values(),
-        _ => return Err(format!("unknown flags: {flags:?}").into()),
-    };
     let node = builder.start().await?;
     Supervisor::one_for_one().child(ledger::child()).start(&node).await?;
     Ok(node)

@@ -28,7 +28,6 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct Program {
     pub(super) path: PathBuf,
-    pub(super) has_named_values: bool,
 }
 
 pub(super) struct Tellers {
@@ -57,7 +56,7 @@ struct Pending {
 
 impl Program {
     pub(super) fn current() -> Self {
-        Self { path: env!("CARGO_BIN_EXE_teller-node").into(), has_named_values: false }
+        Self { path: env!("CARGO_BIN_EXE_teller-node").into() }
     }
 }
 
@@ -94,7 +93,6 @@ impl Tellers {
                 .arg(name)
                 .arg(self.folder.join(format!("{name}.tables")))
                 .args([self.name((node + 1) % 3), &self.relays[node]])
-                .args(program.has_named_values.then_some("--named-values"))
                 // A release without labels ignores the variable, and must accept the labels of its peers.
                 .env("STARLINGS_LABELS", format!("zone=z{node}"))
                 .stdin(Stdio::piped())

@@ -15,8 +15,8 @@ const IDLE_LEDGER: i64 = -1;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() {
     let current = Program::current();
-    let previous = std::env::var_os("STARLINGS_PREVIOUS_NODE")
-        .map(|path| Program { path: path.into(), has_named_values: false });
+    let previous =
+        std::env::var_os("STARLINGS_PREVIOUS_NODE").map(|path| Program { path: path.into() });
     let run = Run::start(previous.as_ref().unwrap_or(&current), &Workload::ALL).await;
     run.clients.progress(&ALL, &Workload::ALL).await;
     run.tellers.insist(0, |element| Ask::Enter { key: IDLE_LEDGER, element }).await;
@@ -25,19 +25,17 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
         upgrade(&run, previous, &current).await;
         roll_out(&run, previous).await;
         roll_out(&run, &current).await;
-    }
-    let before = census(&run).await;
-    assert_eq!(before.rows_without_names, before.rows, "the encoding changed without the setting");
 
-    roll_out(&run, &Program { has_named_values: true, ..current }).await;
-    let mixed = census(&run).await;
-    assert!(mixed.rows_without_names > 0 && mixed.states_without_names > 0, "{mixed:?}");
+        // Release 0.1.8 stores positional values by default.
+        let mixed = census(&run).await;
+        assert!(mixed.rows_without_names > 0 && mixed.states_without_names > 0, "{mixed:?}");
+    }
     run.tellers.insist(0, |_| Ask::Rewrite).await;
     let converted = census(&run).await;
     assert_eq!(converted.rows_without_names + converted.states_without_names, 0, "{converted:?}");
 
     let path = env!("CARGO_BIN_EXE_teller-node-next").into();
-    roll_out(&run, &Program { path, has_named_values: true }).await;
+    roll_out(&run, &Program { path }).await;
     let after = census(&run).await;
     assert!((1..after.rows).contains(&after.rows_with_added_field), "{after:?}");
 

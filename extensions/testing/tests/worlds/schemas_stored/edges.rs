@@ -216,23 +216,24 @@ async fn a_renamed_table_leaves_its_rows_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_type_that_needs_names_can_be_saved_without_the_setting_but_not_cached() {
+async fn with_positional_values_an_untagged_enum_can_be_saved_but_not_cached() {
+    stored! { #[serde(untagged)] enum Id { Number(u32) } }
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("schemas.lock");
     let sale = || Tagged::Sale { cents: 5_u32 };
-    let lock = || Schemas::of(&builder());
-    for schemas in [lock().stored::<Skipped>("a"), lock().stored::<Tagged<u32>>("b").sample(sale())]
-    {
-        let error = schemas.accept(&path).unwrap_err().to_string();
-        assert!(error.contains("it can be saved, but not cached or handed on"), "{error}");
-    }
-    lock().saved::<Skipped>("a").saved::<Tagged<u32>>("b").sample(sale()).accept(&path).unwrap();
-    Schemas::of(&Named.builder()).stored::<Skipped>("a").accept(&path).unwrap();
+    let lock = || Schemas::of(&Positional.builder());
+    let error = lock().stored::<Id>("c").sample(Id::Number(1)).accept(&path).unwrap_err();
+    assert!(error.to_string().contains("it can be saved, but not cached or handed on"), "{error}");
+    lock().saved::<Id>("c").sample(Id::Number(1)).accept(&path).unwrap();
+    lock().stored::<Skipped>("a").stored::<Tagged<u32>>("b").sample(sale()).accept(&path).unwrap();
 
-    let cache: Cache = builder().start().await.unwrap().open_cache("sales").await.unwrap();
-    assert!(cache.put("a", &Skipped { tags: vec![] }).is_err());
+    let node = Positional.builder().start().await.unwrap();
+    let cache: Cache = node.open_cache("sales").await.unwrap();
+    cache.put("a", &Skipped { tags: vec![] }).unwrap();
     cache.put("b", &sale()).unwrap();
-    assert!(cache.get::<Tagged<u32>>("b").is_err());
+    cache.put("c", &Id::Number(1)).unwrap();
+    assert!(cache.get::<Skipped>("a").is_ok() && cache.get::<Tagged<u32>>("b").is_ok());
+    assert!(cache.get::<Id>("c").is_err());
 }
 
 #[tokio::test(start_paused = true)]

@@ -127,8 +127,8 @@ fn checks_have_golden_bytes() {
     let fixed = node("", &[transfer, node("unit", &[])]);
     let args = [Shape::of::<Transfer<u32>>()];
     let checks = Checks::new("test", &[]);
-    let checks = checks.with_method("pay", &args, &Shape::of::<()>(), &[Shape::of::<u32>()]);
-    assert_eq!(Checks::method(Some(&checks), 0).0, [fixed, number].concat());
+    let checks = checks.with_method("pay", &args, &Shape::of::<()>());
+    assert_eq!(Checks::method(Some(&checks), 0).0, fixed);
     assert_eq!(format!("{:016x}", u64::from_be_bytes(fixed)), "a07a8c95684d3754");
 }
 

@@ -1,4 +1,4 @@
-//! Golden tests for the bytes of headers, tails and greetings, which every future build must be able to read. Every
+//! Golden tests for the bytes of headers and greetings, which every future build must be able to read. Every
 //! variant that is sent has a line here; a new one gets the next number.
 
 use std::collections::BTreeMap;
@@ -7,10 +7,8 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::codec::envelope::Envelope;
+use crate::codec::decode;
 use crate::codec::fingerprint::{Shape, method_key, method_key_of, shape};
-use crate::codec::round_trip::RoundTrip;
-use crate::codec::{append_tail, decode, skip_tails, tail_key, take_fixed, take_tail};
 use crate::identity::NodeId;
 use crate::node::types::Schemas;
 use crate::pid::AnyPid;
@@ -133,45 +131,6 @@ fn greetings_have_golden_bytes() {
     assert_eq!(bytes, expected);
     assert_eq!(decode::<Schemas>(&bytes), Ok(schemas));
     assert_eq!(decode::<Schemas>(&[0, 0]), Ok(Schemas::default()));
-}
-
-/// With `#[evolve]`, the arguments common to all versions come first, followed by the key, size and value of each added
-/// argument.
-#[test]
-fn further_arguments_have_golden_bytes() {
-    let first = 300;
-    let second = 7;
-    let mut envelope = Envelope::from(vec![42]);
-    append_tail((first, &RoundTrip::new()), &300_u16, &mut envelope).unwrap();
-    append_tail((second, &RoundTrip::new()), &word("no"), &mut envelope).unwrap();
-    let bytes = Vec::from(envelope);
-    assert_eq!(bytes, [42, 172, 2, 2, 172, 2, 7, 3, 2, b'n', b'o']);
-
-    let mut rest = &bytes[..];
-    assert_eq!(take_fixed::<u8>(&mut rest), Ok(42));
-    assert_eq!(take_tail::<u16>(first, &mut rest), Ok(300));
-    assert_eq!(skip_tails(rest), Ok(()), "an older receiver skips the second argument");
-    assert_eq!(take_tail::<String>(second, &mut rest), Ok(word("no")));
-    assert_eq!(rest, b"");
-    assert_eq!(
-        take_tail::<u16>(first, &mut rest),
-        Ok(0),
-        "an argument that an older sender omits gets its default"
-    );
-    let misread = take_tail::<u16>(second, &mut &bytes[1..]);
-    assert_eq!(
-        misread,
-        Err(postcard::Error::DeserializeBadEncoding),
-        "a different schema is rejected"
-    );
-}
-
-/// Schema keys are sent between nodes, so two builds must compute the same key for the same schema.
-#[test]
-fn keys_of_schemas_have_golden_bytes() {
-    assert_eq!(tail_key::<u16>().to_le_bytes(), [209, 29, 152, 65]);
-    assert_eq!(tail_key::<Option<String>>(), 0x97cc_bda3);
-    assert_eq!(tail_key::<Vec<u32>>(), 0xd6d2_b182);
 }
 
 /// The text that is hashed for keys, as `docs/contributing/protocol/envelopes.md` specifies it.

@@ -25,7 +25,7 @@ async fn conditional_writes_change_only_the_row_that_they_expect() {
 
 #[tokio::test(start_paused = true)]
 async fn add_keeps_indexes_and_both_encodings_and_refuses_other_types() {
-    for builder in [Node::builder("a@h"), Node::builder("a@h").named_values()] {
+    for builder in [Node::builder("a@h").positional_values(), Node::builder("a@h")] {
         let node = builder.start().await.unwrap();
         let table = numbers(&node).await;
         for (amount, sum) in [(5, 5), (-300, -295), (1 << 40, (1 << 40) - 295)] {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use starlings::prelude::*;
 use starlings::tables::VALUE_BYTES_MAX;
 use starlings_fixtures::voters::{LIST, until_all_voters_up};
-use starlings_fixtures::{Idle, IdleMethods as _, alone, assert_fails, simulate};
+use starlings_fixtures::{Idle, IdleMethods as _, assert_fails, simulate};
 use starlings_testing::World;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -55,13 +55,19 @@ async fn table<V: Serialize + DeserializeOwned>(node: &Node) -> Table<u64, V> {
 }
 
 async fn named() -> Node {
-    Node::builder("a@h").named_values().start().await.unwrap()
+    Node::builder("a@h").start().await.unwrap()
+}
+
+async fn positional() -> Node {
+    Node::builder("a@h").positional_values().start().await.unwrap()
 }
 
 /// Three voters, of which only the last has `named_values`.
 async fn mixed(world: &World) -> [Node; 3] {
-    let [a, b] =
-        world.start(["a@h", "b@h"], async |it| it.tables(LIST).start().await).await.unwrap();
+    let [a, b] = world
+        .start(["a@h", "b@h"], async |it| it.tables(LIST).positional_values().start().await)
+        .await
+        .unwrap();
     let [c] = world
         .start(["c@h"], async |it| it.tables(LIST).named_values().start().await)
         .await
@@ -90,7 +96,7 @@ async fn a_row_with_names_is_read_after_its_type_has_changed() {
 // promise: value.variants
 #[tokio::test(start_paused = true)]
 async fn a_row_without_names_is_refused_after_its_type_has_changed() {
-    let node = alone().await;
+    let node = positional().await;
     table(&node).await.put(&7, &Status::Paid).await.unwrap();
     let parts = ["row 7 of table `orders`", "`Status::Paid`", "named_values()"];
     assert_bad_value(table::<later::Status>(&node).await.get(&7), &parts);
@@ -98,8 +104,8 @@ async fn a_row_without_names_is_refused_after_its_type_has_changed() {
 }
 
 // promise: value.readable: A row or a saved state is acknowledged only if it can be read back as its type. Otherwise
-// the write fails with `BadValue`, and the stored value is unchanged. `SaveState::save` documents one exception without
-// `named_values`.
+// the write fails with `BadValue`, and the stored value is unchanged. `SaveState::save` documents one exception with
+// `positional_values`.
 #[tokio::test(start_paused = true)]
 async fn a_write_is_acknowledged_only_if_it_can_be_read_back() {
     #[derive(Serialize, Deserialize)]
@@ -108,7 +114,7 @@ async fn a_write_is_acknowledged_only_if_it_can_be_read_back() {
         #[expect(dead_code, reason = "it is required and never written")]
         secret: u8,
     }
-    for node in [alone().await, named().await] {
+    for node in [positional().await, named().await] {
         let documents = table::<Value>(&node).await;
         documents.put(&7, &json!({"a": [1]})).await.unwrap();
 
@@ -212,7 +218,7 @@ fn a_rewrite_converts_all_that_it_can_and_names_a_row_that_it_cannot_read() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_build_names_table_index_and_row() {
-    let node = alone().await;
+    let node = positional().await;
     let titles = table::<String>(&node).await;
     titles.put(&41, &"x".repeat(2000)).await.unwrap();
     let index = titles.index("title", String::clone).unwrap();
@@ -280,7 +286,7 @@ async fn desk(node: &Node) -> Pid<Desk> {
 // promise: value.readable
 #[tokio::test(start_paused = true)]
 async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
-    for node in [alone().await, named().await] {
+    for node in [positional().await, named().await] {
         let first = desk(&node).await;
         first.pay(5).await.unwrap().unwrap();
         let refused = first.save_unreadable().await.unwrap().unwrap_err();
@@ -295,11 +301,11 @@ async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
     }
 }
 
-/// Goal: a program written for an earlier release may save a type that it has not loaded, because it may load a new type
+/// Goal: a program with positional values may save a type that it has not loaded, because it may load a new type
 /// only after the old one has failed. A program with `named_values` may not.
 #[tokio::test(start_paused = true)]
 async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values() {
-    let (plain, named) = (alone().await, named().await);
+    let (plain, named) = (positional().await, named().await);
     desk(&plain).await.save_a_text().await.unwrap().unwrap();
     let refused = desk(&named).await.save_a_text().await.unwrap().unwrap_err();
     assert!(refused.contains("read back"), "{refused}");
@@ -351,10 +357,10 @@ async fn caches_and_handoffs_follow_the_setting() {
     }
     assert!(desk(&node).await.hand_on_document().await.unwrap());
 
-    let node = alone().await;
+    let node = positional().await;
     let cache = node.open_cache("orders").await.unwrap();
     cache.put("pair", &(Status::Paid, Status::Paid)).unwrap();
     let refused = cache.get::<(Status, later::Status)>("pair").unwrap_err().to_string();
     assert!(refused.contains("`Status::Paid`") && refused.contains("named_values()"), "{refused}");
-    assert!(!desk(&node).await.hand_on_document().await.unwrap());
+    assert!(desk(&node).await.hand_on_document().await.unwrap());
 }
