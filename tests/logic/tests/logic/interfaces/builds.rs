@@ -125,7 +125,7 @@ async fn the_error_names_an_interface_that_is_missing_or_differs() {
     let missing = b.names().get::<dyn Moderated>("bot");
     assert_fails!(missing.say("hi".into()).await, RefError::Call(CallError::BadMessage(why)) if why.contains("`chat.moderated`"));
     let changed = b.names().get::<dyn ChangedMember>("bot");
-    assert_fails!(changed.nick().await, RefError::Call(CallError::BadMessage(why)) if why.contains("`chat.member`"));
+    assert_fails!(changed.nick().await, RefError::Call(CallError::BadMessage(why)) if why.contains("`nick` of chat.member"));
 
     missing.mute(true).unwrap();
     sleep(secs(1)).await;
