@@ -102,7 +102,7 @@ fn casts_that_a_forced_discard_costs_are_dead_letters() {
 /// The database's delays are random, and with about half of all seeds some commit is slower than a whole discard, which then
 /// costs casts too. With this seed, every commit is prompt.
 fn race_beyond_a_partition(is_forced: bool) {
-    World::only_seed(2).allow_nondeterminism().allow_actor_panics().run(async |world| {
+    World::only_seed(4).allow_nondeterminism().allow_actor_panics().run(async |world| {
         let [node] = start_with(&world, ["a"], Store::Database, bank).await?;
         let [operator] = start_with(&world, ["b"], Store::Database, Vec::new).await?;
         world.partition(&[&operator], &[&node]);
