@@ -120,7 +120,8 @@ impl Observer for Structure {
         self.needs_names |= name == "str"
             || name.starts_with("serde::")
             || name.starts_with("serde_json::")
-            || name.starts_with("&serde_json::");
+            || name.starts_with("&serde_json::")
+            || name.ends_with("<serde_json::value::Value>");
     }
 
     #[inline]

@@ -21,8 +21,9 @@ pub(crate) struct ByName {
     /// Stands for the actor type.
     pub(crate) type_key: MethodKey,
     pub(crate) names: &'static [&'static str],
-    /// Whether equal [versions](Self::version) prove that two builds define the method alike.
-    pub(crate) is_exact: bool,
+    /// Whether equal [versions](Self::version) count as equal definitions. A version misses what follows a validated element of a
+    /// tuple, and `evolve = true` promises that this may change too.
+    pub(crate) trusts_version: bool,
     /// Whether the actor has `evolve = true`.
     pub(crate) is_lenient: bool,
     /// The hash of the check and of `names`.
@@ -63,7 +64,7 @@ impl ByName {
             key: Self::key_of(type_name, method),
             type_key: method_key_of(type_name, "", &[], &Shape::of::<()>()),
             names,
-            is_exact: true,
+            trusts_version: true,
             is_lenient: false,
             digest: xxh3_64(&[check.0, names.join(",").as_bytes()].concat()),
             method: method.rsplit(' ').next().unwrap_or(method),

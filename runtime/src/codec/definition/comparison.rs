@@ -13,7 +13,7 @@ const PAIRS_MAX: usize = 1 << 14;
 /// How deeply nested types are followed, which bounds the stack.
 const DEPTH_MAX: usize = 128;
 
-const UNTRACEABLE: &str = "differs, and has a part that cannot be compared, such as a tagged enum or a `serde_json::Value`";
+const UNTRACEABLE: &str = "differs, and has a part that cannot be compared, such as a tagged enum, a `serde_json::Value` or what follows a validated element of a tuple";
 const NEEDS_POSITIONS: &str =
     "differs, and a `Some(None)` or `Some(())` in it cannot be sent by name";
 

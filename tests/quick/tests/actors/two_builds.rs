@@ -207,6 +207,49 @@ fn assert_refused(sent: Result<(), CastError>, text: &str) {
     assert!(matches!(&sent, Err(CastError::BadMessage(why)) if why.contains(text)), "{sent:?}");
 }
 
+/// Accepts none of the samples with which types are traced.
+#[derive(Serialize, Deserialize)]
+#[serde(try_from = "String")]
+struct Sku(String);
+
+impl TryFrom<String> for Sku {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text.starts_with("sku-") { Ok(Self(text)) } else { Err("no SKU") }
+    }
+}
+
+/// Loses its value if it is sent by name.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all(serialize = "camelCase"))]
+struct Stock {
+    daily_limit: Option<u32>,
+}
+
+struct Shelf;
+
+#[actor(name = "test.shelf", crate = starlings_runtime)]
+impl Shelf {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn limit(&self, line: (Sku, Stock)) -> Option<u32> {
+        line.1.daily_limit
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn equal_builds_use_positions_although_a_part_cannot_be_traced() {
+    let (here, there) = (node_with::<Shelf>("a@h"), node_with::<Shelf>("b@h"));
+    let _bridge = Bridge::between(&here, &there);
+    let shelf = here.on(there.name()).spawn::<Shelf>(()).await.unwrap();
+    let line = (Sku("sku-1".to_owned()), Stock { daily_limit: Some(9) });
+    assert_eq!(shelf.limit(line).await, Ok(Some(9)));
+}
+
 // promise: message.schema
 #[tokio::test(start_paused = true)]
 async fn a_newer_build_reads_the_messages_of_an_older_one() {
