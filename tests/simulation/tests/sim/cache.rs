@@ -120,7 +120,8 @@ impl Programs {
     /// Renews a key on one node, or changes it while other nodes may be renewing it.
     fn use_session(&mut self, world: &mut World<Node>, node: usize) {
         let random = &mut self.random;
-        let session = CacheRenewals::SESSIONS[random.index(2)].to_owned();
+        let [first, second] = CacheRenewals::SESSIONS;
+        let session = if random.index(2) == 0 { first } else { second }.to_owned();
         let ttl = random.chance(700).then(|| Duration::from_millis(1 + random.below(20_000)));
         let command = match random.below(20) {
             0..3 => Command::Put(session, ttl),
