@@ -144,5 +144,6 @@ impl TypeGraph {
     }
 }
 
-#[cfg(all(test, feature = "named-values"))]
+#[cfg(test)]
+#[cfg(feature = "named-values")]
 mod tests;

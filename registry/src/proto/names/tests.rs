@@ -8,8 +8,8 @@ use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::seniority::LEVEL_MIN;
 use super::{
-    Claim, Event, Fact, MOVED_MAX, MovedFrom, NameError, Newest, ORDER_JUMP_MAX, SEEN_BY, SEEN_MAX,
-    Seen, State,
+    Claim, Event, Fact, MOVED_MAX, Merit, MovedFrom, NameError, Newest, ORDER_JUMP_MAX, SEEN_BY,
+    SEEN_MAX, Seen, State,
 };
 use crate::key::{Key, Metadata};
 
