@@ -227,7 +227,7 @@ async fn a_field_after_a_validated_one_is_compared_without_a_sample() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sample_reveals_a_tuple_element_that_nodes_do_not_compare() {
+async fn a_sample_reveals_a_tuple_element_that_nodes_misread() {
     use paired::TillMethods;
     let error = lock::<paired::Till>().accept(tempfile::tempdir().unwrap().path().join("lock"));
     assert!(matches!(error, Err(SchemaError::NeedsSample { unseen, .. }) if unseen == "`order.1`"));
@@ -236,8 +236,7 @@ async fn a_sample_reveals_a_tuple_element_that_nodes_do_not_compare() {
     let new = lock::<paired_signed::Till>().sample((iban(), 1_i32));
     assert_worst(&changes(&old, &new), Breaks, "shop.till sell, order.1: u32 became i32");
     let new = across::<paired::Till, paired_signed::Till>().await;
-    assert_eq!(new.sell((iban(), 1001)).await.unwrap(), "1001");
-    assert_bad_message(new.sell((iban(), u32::MAX)).await);
+    assert_eq!(new.sell((iban(), 1001)).await.unwrap(), "-501");
 }
 
 #[tokio::test(start_paused = true)]

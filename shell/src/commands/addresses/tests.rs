@@ -441,7 +441,8 @@ async fn a_positional_value_is_not_mistaken_for_json() {
         away: u32,
     }
 
-    let node = Node::builder("a@h").without_own_threads().start().await.unwrap();
+    let node =
+        Node::builder("a@h").without_own_threads().positional_values().start().await.unwrap();
     node.open_cache("scores").await.unwrap().put("ann", &Points { home: 49, away: 50 }).unwrap();
     let mut shell = Session::start(node, false).await.unwrap();
     assert_eq!(shell.run("cache get scores ann").await.unwrap().value, json!({"bytes": "3132"}));
@@ -450,7 +451,8 @@ async fn a_positional_value_is_not_mistaken_for_json() {
 /// The length of each vector is a byte that JSON takes for white space.
 #[tokio::test(start_paused = true)]
 async fn json_text_in_a_vector_or_an_array_of_bytes_is_shown_as_json() {
-    let node = Node::builder("a@h").without_own_threads().start().await.unwrap();
+    let node =
+        Node::builder("a@h").without_own_threads().positional_values().start().await.unwrap();
     let cache = node.open_cache("texts").await.unwrap();
     cache.put("object", &br#"{"ann":12}"#.to_vec()).unwrap();
     cache.put("number", &b"1700000000".to_vec()).unwrap();
