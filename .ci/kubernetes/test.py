@@ -77,7 +77,7 @@ def database(kubelet):
 def start_and_roll(kubelet, manifest, kind):
     """Returns the counts that the service has acknowledged."""
     # The test's database has no certificate.
-    *setup, init = commands(manifest)[0].replace("?sslmode=verify-full", "").splitlines()
+    *setup, init = commands(manifest)[0].replace("?sslmode=verify-full", "?sslmode=disable").splitlines()
     run(KUBECTL + "\n".join(setup))
     until("three pods wait", lambda: sum("waiting to start" in pod.log.read_text() for pod in kubelet.running()) == 3)
     assert not kubelet.serving

@@ -17,6 +17,7 @@ mod hosts;
 mod http;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
+mod list;
 mod machine;
 mod multicast;
 #[cfg(feature = "kubernetes")]
@@ -29,6 +30,7 @@ pub use dns::DnsQuery;
 pub use hosts::Hosts;
 #[cfg(feature = "kubernetes")]
 pub use kubernetes::Kubernetes;
+pub use list::split_urls;
 pub use machine::Machine;
 pub use multicast::{Multicast, PURPOSE};
 #[cfg(feature = "kubernetes")]

@@ -48,12 +48,11 @@ pub(crate) fn builder(name: &str) -> NodeBuilder {
 
 /// Connects to `peers`, prints this node's address, and serves until stdin closes.
 pub(crate) async fn serve(name: &str, peers: &[String]) -> Outcome {
-    let mut builder = builder(name).drain_within(Duration::from_secs(5));
+    let mut builder = builder(name);
     for [peer, address] in peers.as_chunks().0 {
         builder = builder.keep_connected(peer, address);
     }
     let node = builder.start().await?;
-    node.ready().await;
     let carts = Keyed::<Cart>::by(|customer| customer).into_child("carts");
     Supervisor::one_for_one().child(carts).start(&node).await?;
 

@@ -4,12 +4,10 @@
 //! It needs the crate `starlings-runner`, with the feature `postgres` for `postgres.yaml`. The manifests hold its settings.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use axum::{Router, extract::State, http::StatusCode, routing::get};
 use starlings::Pick;
 use starlings::prelude::*;
-use starlings::supervision::Backoff;
 use starlings_runner::Runner;
 use tokio::net::TcpListener;
 
@@ -29,9 +27,7 @@ impl Clerk {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    // Without a backoff, a request that crashes a clerk, and is retried, would end every pod.
-    let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-    let clerk = spec::<Clerk>(()).group("clerks").backoff(backoff);
+    let clerk = spec::<Clerk>(()).group("clerks");
     let runner = Runner::new("shop").tree(Supervisor::one_for_one().child(clerk));
     let service = runner.run(async |node, stop| {
         let address = std::env::var("HTTP").unwrap_or_else(|_| "0.0.0.0:8080".to_owned());

@@ -11,6 +11,7 @@
 //! It also settles for the continuations of `Cx::then`. Any message may start one of those, so the first that does so after
 //! the mark ends that wait, and the continuations finish behind a shut mailbox.
 
+mod awaited_shutdown;
 pub(crate) mod following;
 pub(crate) mod groups;
 mod owed_reply;

@@ -136,6 +136,7 @@ pub fn envelopes(
         Header::Resume { key },
         Header::Drained { from: 1, to: 2 },
         Header::Leaving,
+        Header::StartsDelayed,
         Header::RoutedCast { to, method: MethodRef::Listed(0), back },
         Header::Returned { back, method: MethodKey([1; 8]) },
         Header::Flush { call },

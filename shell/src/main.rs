@@ -267,14 +267,19 @@ async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
         builder = builder.discover_by(Hosts::list(""));
     } else if args.discover.is_empty() {
         // A peer without a name adds a strategy, which would keep the node from reading the variable itself.
-        for url in std::env::var("STARLINGS_DISCOVER").unwrap_or_default().split_whitespace() {
+        let urls = std::env::var("STARLINGS_DISCOVER").unwrap_or_default();
+        for url in starlings::discovery::split_urls(&urls) {
             builder = builder.discover(url);
         }
     }
     for peer in args.attach.iter().chain(&args.connect) {
         builder = peer.keep_connected(builder);
     }
-    Ok(types::add_to(builder).start().await?)
+
+    // An operator needs the prompt most when a peer does not answer.
+    let node = types::add_to(builder).starting().start().await?;
+    node.begin_serving();
+    Ok(node)
 }
 
 /// Reads lines, runs the commands in them, and prints the answers.

@@ -10,7 +10,7 @@ use starlings_discovery::{
 use starlings_runtime::{ChildSpec, Node};
 use starlings_transport::{Transport, reconnect};
 
-/// The environment variable with the strategies of a node that has none configured, as URLs separated by white space.
+/// The environment variable with the strategies of a node that has none configured, as URLs separated by commas or white space.
 const DISCOVER: &str = "STARLINGS_DISCOVER";
 
 /// The environment variable with the port mapper's address: `IP:PORT`, or `off`.
@@ -52,7 +52,7 @@ impl DiscoveryConfig {
         let Self { mut urls, mut strategies, port_mapper } = self;
         if urls.is_empty() && strategies.is_empty() {
             let found = std::env::var(DISCOVER).unwrap_or_default();
-            urls.extend(found.split_whitespace().map(ToOwned::to_owned));
+            urls.extend(starlings_discovery::split_urls(&found));
         }
         for url in urls {
             strategies.push(parse(&url)?);

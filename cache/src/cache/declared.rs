@@ -17,7 +17,8 @@ struct Opener;
 #[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Opener {
     async fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
-        cx.node().open_cache(&name).await?;
+        // No peer is admitted before the node's services have started.
+        cx.node().open_cache(&name).without_waiting().await?;
         // The child declines to start, so its supervisor leaves it out.
         Err(ExitReason::Normal)
     }

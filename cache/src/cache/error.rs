@@ -22,6 +22,9 @@ pub enum CacheError {
     /// The server of the cache did not start.
     #[error("the cache did not start: {0}")]
     NotStarted(ExitReason),
+    /// The entries of the other replicas have stopped arriving. The cache stays open, and continues to copy them.
+    #[error("the cache is open, but incomplete: {0}")]
+    Incomplete(String),
     /// The key or value is too long, or there are too many keys.
     #[error(transparent)]
     Refused(#[from] PutError),

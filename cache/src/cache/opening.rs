@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use starlings_runtime::{BoxFuture, Node};
 
-use super::open::{Options, named, open};
+use super::open::{Options, named, open, until_first_ready};
 use super::{Cache, CacheError};
 use crate::proto::Limit;
 
@@ -18,10 +18,22 @@ pub struct CacheOpening {
     node: Node,
     name: String,
     options: Options,
+    waits: bool,
     opening: Option<BoxFuture<'static, Result<Cache, CacheError>>>,
 }
 
 impl CacheOpening {
+    /// Returns the cache without waiting for the entries of other replicas, which arrive in the background.
+    ///
+    /// Use this only if a missing entry does no harm, as when it is loaded again. A default that you write for a missing key
+    /// before [`Cache::ready`] has returned may replace the real value on every node.
+    ///
+    /// The opening still waits until each connected node knows of the new replica, or has been silent for 1 s.
+    pub const fn without_waiting(mut self) -> Self {
+        self.waits = false;
+        self
+    }
+
     /// Limits this node's replica to this many entries, by evicting those that are rarely read.
     ///
     /// Eviction is local: the entries stay on other nodes, and are not treated as removed.
@@ -78,9 +90,17 @@ impl Future for CacheOpening {
     type Output = Result<Cache, CacheError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { node, name, options, opening } = self.get_mut();
+        let Self { node, name, options, waits, opening } = self.get_mut();
         let open = || -> BoxFuture<'static, _> {
-            Box::pin(open(node.clone(), std::mem::take(name), std::mem::take(options)))
+            let opened = open(node.clone(), std::mem::take(name), std::mem::take(options));
+            let waits = *waits;
+            Box::pin(async move {
+                let cache = opened.await?;
+                if waits {
+                    until_first_ready(&cache).await?;
+                }
+                Ok(cache)
+            })
         };
         opening.get_or_insert_with(open).as_mut().poll(cx)
     }
@@ -94,11 +114,11 @@ impl fmt::Debug for CacheOpening {
 
 /// Adds methods to `Node` that open and look up caches.
 pub trait OpenCaches {
-    /// Opens a cache: creates a replica on this node, which then copies the entries of the existing replicas.
+    /// Opens a cache: creates a replica on this node, and waits until that has copied the entries of the existing replicas.
     ///
-    /// Opening the same name again returns the same cache. The future completes when local reads and writes work, and
-    /// each connected node knows of the new replica or has been silent for 1 s. To wait for the entries of other
-    /// replicas, use [`Cache::ready`].
+    /// Opening the same name again returns the same cache, and does not wait again. A replica that falls silent during the
+    /// copy is awaited for the heartbeat timeout, and for 10 s more. The spawn of an actor that waits here in `init` does not
+    /// time out meanwhile, although a call that waits for that actor may.
     ///
     /// The future has methods that set options, such as a size limit. To open a cache before the node meets its peers, call
     /// `cache` on the node's builder.
@@ -110,7 +130,8 @@ pub trait OpenCaches {
     /// after the opening has completed.
     ///
     /// # Errors
-    /// `BadName` and `NotStarted`; `Storage` if its file cannot be used.
+    /// `BadName` and `NotStarted`; `Storage` if its file cannot be used; `Incomplete` if the copy makes no progress for 30 s;
+    /// `NotOpen` if the cache is closed during the copy.
     ///
     /// # Examples
     ///
@@ -132,7 +153,7 @@ impl OpenCaches for Node {
     fn open_cache(&self, name: &str) -> CacheOpening {
         let name = name.to_owned();
         let options = Options::default();
-        CacheOpening { node: self.clone(), name, options, opening: None }
+        CacheOpening { node: self.clone(), name, options, waits: true, opening: None }
     }
 
     fn cache(&self, name: &str) -> Result<Cache, CacheError> {

@@ -48,13 +48,17 @@ impl Hosts {
         if let (Some(path), Some(home)) = (text.strip_prefix("~/"), std::env::home_dir()) {
             return Ok(Self::file(home.join(path)));
         }
-        // Any other text may be an address of a custom transport, so it is a path only if the file exists.
-        if text.starts_with(['/', '.', '~']) || Path::new(text).is_file() {
+        if is_path(text) {
             return Ok(Self::file(text));
         }
         words(text).try_for_each(|word| parse_entry(&word).map(drop)).map_err(|error| error.0)?;
         Ok(Self::list(text))
     }
+}
+
+/// A text that does not begin like a path may be an address of a custom transport, so it is a path only if the file exists.
+pub(super) fn is_path(text: &str) -> bool {
+    text.starts_with(['/', '.', '~']) || Path::new(text).is_file()
 }
 
 fn words(text: &str) -> impl Iterator<Item = String> {

@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use croner::parser::{CronParser, FixedTimeRule};
 use jiff::Timestamp;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-use starlings_runtime::Escaped;
 
 use crate::error::JobError;
 use crate::proto::Micros;
@@ -17,12 +16,9 @@ const EXPRESSION_BYTES_MAX: usize = 1024;
 /// The values of the fields of an expression, from the seconds to the year.
 const FIELDS: [RangeInclusive<u16>; 7] = [0..=59, 0..=59, 0..=23, 1..=31, 1..=12, 0..=6, 1..=5000];
 
-/// Writes `5/15` as `5-59/15`, which is the form that stored schedules have. Warns of a step that never repeats.
+/// Writes `5/15` as `5-59/15`, which is the form that stored schedules have.
 fn with_range(item: &str, values: &RangeInclusive<u16>) -> String {
     let Some((start, step)) = item.split_once('/') else { return item.to_owned() };
-    if step.parse().is_ok_and(|step: usize| step > values.len()) {
-        tracing::warn!(item = %Escaped(item), "a step in a cron expression exceeds the range of its field, so only the first value matches: use a step in a larger field");
-    }
     let is_single = !start.is_empty() && start.chars().all(char::is_alphanumeric);
     if is_single { format!("{start}-{}/{step}", values.end()) } else { item.to_owned() }
 }
@@ -50,6 +46,23 @@ impl Schedule {
         let known = zone_named(zone.trim()).ok();
         let zone = known.as_ref().and_then(TimeZone::iana_name).unwrap_or(zone);
         Self { expression: fields.join(" "), zone: zone.to_owned() }
+    }
+
+    /// Refuses a step that never repeats within its field. Only new schedules are checked, so that stored ones keep running.
+    pub(crate) fn check_steps(&self) -> Result<(), JobError> {
+        let fields: Vec<_> = self.expression.split(' ').collect();
+        let ranges = FIELDS.iter().skip(usize::from(fields.len() == 5));
+        for (field, values) in fields.iter().zip(ranges) {
+            let steps = field.split(',').filter_map(|item| item.split_once('/'));
+            let mut steps = steps.filter_map(|(_, step)| step.parse::<usize>().ok());
+            if let Some(step) = steps.find(|step| *step > values.len()) {
+                return Err(JobError::BadSchedule(format!(
+                    "the step {step} in \"{:.64}\" exceeds the range of its field, so only the first value would match: use a step in a larger field, or list the times",
+                    self.expression
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the first occurrence that is later than `time`.
@@ -109,6 +122,18 @@ mod tests {
         assert_eq!(text("5/20 * 3/8 * * * 2030/2"), "5-59/20 * 3-23/8 * * * 2030-5000/2");
         let times = next_two("5/15 * * * *", "2027-01-01T12:40:00Z");
         assert_eq!(times, ["2027-01-01T12:50:00Z", "2027-01-01T13:05:00Z"]);
+    }
+
+    #[test]
+    fn a_step_beyond_its_field_is_refused_in_a_new_schedule_and_runs_in_a_stored_one() {
+        for expression in ["*/90 * * * *", "0 1,2/36 * * *", "*/61 * * * * *"] {
+            let error = Schedule::new(expression, "UTC").check_steps().unwrap_err();
+            assert!(error.to_string().contains("exceeds the range of its field"), "{error}");
+        }
+        Schedule::new("*/60 */24 * * *", "UTC").check_steps().unwrap();
+
+        let times = next_two("*/90 * * * *", "2027-01-01T12:40:00Z");
+        assert_eq!(times, ["2027-01-01T13:00:00Z", "2027-01-01T14:00:00Z"]);
     }
 
     #[test]

@@ -211,8 +211,8 @@ impl NewJob {
     /// An expression has the five fields of a crontab, or six if it begins with seconds, or seven if it also ends with
     /// the year. If it restricts both the day of the month and the day of the week, either may match; unlike in a
     /// crontab, `*/2` counts as a restriction. The job becomes dead only if its schedule has no further occurrence.
-    /// `5/15` means every 15 from 5 on. A step starts over in each hour or day, so `*/90` in the minutes runs hourly, and logs a
-    /// warning.
+    /// `5/15` means every 15 from 5 on. A step starts over in each hour or day, so `*/90` in the minutes is refused with
+    /// `BadSchedule`.
     ///
     /// At a change of daylight saving time, a skipped time runs after the gap if that is on the same day, and a
     /// repeated time runs once. But an expression with `*` or `/` in its hours, minutes or seconds misses the skipped
@@ -314,6 +314,7 @@ impl NewJob {
             Some(period) => Payload::of_periodic_reminder(args.bytes, period),
             None => args,
         };
+        schedule.as_ref().map_or(Ok(()), Schedule::check_steps)?;
         let first_run = schedule.as_ref().map(|it| it.next_after(self.created_at)).transpose()?;
         let due = first_run.or(self.due);
         let status = Status {

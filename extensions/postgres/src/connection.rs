@@ -107,6 +107,10 @@ impl Connection {
             settings.failed_count.fetch_max(attempt + 1, Ordering::Relaxed);
         }
         causes.dedup();
+        let is_of_tls = |cause: &String| cause.contains("certificate") || cause.contains("TLS");
+        if tls::is_verified_by_default(&settings.info) && causes.iter().any(is_of_tls) {
+            causes.push(tls::REMEDY.to_owned());
+        }
         let why = format!("cannot connect to {}: {}", settings.name, causes.join("; "));
         Err(if is_of_settings {
             DatabaseError::Misconfigured(why)

@@ -1,5 +1,6 @@
-//! TLS, with the meanings that libpq gives to `sslmode` and its related parameters.
+//! TLS, with the meanings that libpq gives to `sslmode` and its related parameters. Only the default is stricter.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -34,11 +35,27 @@ struct Verifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
+/// What to change if a server does not pass the checks that the default mode makes.
+pub(crate) const REMEDY: &str = "without `sslmode`, a server that is not on loopback must have a trusted certificate with its name: \
+    give its root certificate in `sslrootcert`, or choose a weaker check, such as `sslmode=disable` on a trusted network";
+
+/// Whether the server is checked in full only because the settings have no `sslmode`.
+pub(crate) fn is_verified_by_default(info: &Conninfo) -> bool {
+    let is_local = |host: &str| {
+        let is_loopback = host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
+        is_loopback || host.eq_ignore_ascii_case("localhost") || host.starts_with('/')
+    };
+    let hosts = info.get("hostaddr").or_else(|| info.get("host")).into_iter();
+    let mut hosts = hosts.flat_map(|list| list.split(',')).map(str::trim);
+    info.get("sslmode").is_none() && !hosts.all(is_local)
+}
+
 /// Reads the certificates each time, so that they can be replaced while the program runs.
 pub(crate) fn connector(info: &Conninfo) -> Result<(SslMode, MakeRustlsConnect), String> {
     let parameter = |name| info.get(name);
     let root_file = parameter("sslrootcert");
-    let default_mode = if root_file == Some("system") { "verify-full" } else { "prefer" };
+    let is_verified = root_file == Some("system") || is_verified_by_default(info);
+    let default_mode = if is_verified { "verify-full" } else { "prefer" };
     let mode = parameter("sslmode").unwrap_or(default_mode).to_lowercase();
     let (ssl_mode, checks_chain) = match &*mode {
         "disable" => (SslMode::Disable, false),
@@ -103,7 +120,10 @@ fn roots(file: Option<&str>) -> Result<Roots, String> {
     let mut store = RootCertStore::empty();
     store.add_parsable_certificates(certificates.iter().cloned());
     if store.is_empty() {
-        return Err(format!("{} has no root certificate", file.unwrap_or("the system")));
+        let source = file.unwrap_or("the system");
+        return Err(format!(
+            "{source} has no root certificate: give one in `sslrootcert`, or change `sslmode`"
+        ));
     }
     Ok(Roots { store, certificates })
 }

@@ -70,7 +70,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     /// subscribers. Between two nodes, about 1,000 events are sent for each round trip, shared fairly among the topics.
     /// For higher throughput, batch small updates into one event.
     ///
-    /// A short-lived publisher must await `node.ready()` first. Otherwise it may exit before it has found the other
+    /// A short-lived publisher that was built with `starting` must await `node.ready()` first. Otherwise it may exit before it has found the other
     /// nodes, whose subscribers then get neither the event nor a gap.
     ///
     /// In a handler of a durable actor, the event is published after the commit, and not after a rollback.

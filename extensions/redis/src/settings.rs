@@ -1,7 +1,7 @@
 //! The URL of a server. No error or warning of this file quotes a part of it that could be a password.
 //!
-//! A parameter that released builds ignore gets a warning, because obeying Redis's `db` would move a program away from
-//! its data.
+//! The parameter `db` is refused instead of obeyed, because the data of a program that has it is in the database that the
+//! path selects.
 
 use parking_lot::Mutex;
 use redis::{Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo as _};
@@ -52,6 +52,10 @@ impl Settings {
                 let choice = value.to_lowercase().parse();
                 accepts_lost_writes =
                     choice.map_err(|_| "`accept_lost_writes` must be `true` or `false`")?;
+            } else if !is_of_socket && key == "db" {
+                return Err(format!(
+                    "remove the parameter `db`, which has no effect: the path selects the database, so the data is in {name}"
+                ));
             } else if !is_of_socket && key != "protocol" {
                 let parameter = if follows_password { "(hidden)" } else { &key };
                 tracing::warn!(store = name, parameter, "{UNUSED}");

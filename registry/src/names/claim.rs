@@ -3,6 +3,7 @@
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
+use std::time::Duration;
 
 use starlings_runtime::{Actor, AnyPid, Pid};
 use tokio::task::coop::consume_budget;
@@ -11,6 +12,10 @@ use super::conflict::Policy;
 use super::remote::{Question, Registration};
 use super::{NameConflict, Names, NamesError};
 use crate::key::{Key, Metadata};
+
+/// How long a claim with `newest_wins` waits for the previous owner's exit. That actor may hang on a dead socket, and a user
+/// is waiting for the login.
+const EXIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A request to register a name, returned by [`Names::claim`]. Set its options, then await it.
 #[must_use = "the name is not registered until this is awaited"]
@@ -61,9 +66,9 @@ impl Claim {
     /// should end the old one.
     ///
     /// The previous owner runs `terminate` and exits with `NameConflict`, unless its own claim chose [`notify`](Self::notify),
-    /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim does not wait for that, so that `terminate` can run
-    /// after the newer actor's `init`. If the two nodes cannot reach each other, as in a pause or a partition, it runs when they
-    /// meet, provided that the newer actor is still running.
+    /// [`merge`](Self::merge) or [`resolve`](Self::resolve). The claim returns when the previous owner has exited, on any
+    /// node, or after 1 s. A slower `terminate` continues after that. If the two nodes cannot reach each other, as in a pause or
+    /// a partition, it runs when they meet, provided that the newer actor is still running.
     ///
     /// If the previous owner is a transient child, it has then finished, even if it fails before it can stop, or traps exits and
     /// fails later. That does not apply after `notify`, or once `resolve` has returned `false`. A permanent child is restarted, and
@@ -131,12 +136,34 @@ impl Claim {
         consume_budget().await;
         let Self { names, name, pid, terms } = self;
         let name = Key::new(&name)?;
-        if pid.is_local() {
-            return names.put(&name, &pid, terms);
-        }
+        let previous = if pid.is_local() {
+            names.put(&name, &pid, terms)?
+        } else {
+            Self::register_remote(&names, name, &pid, terms).await?
+        };
 
+        if let Some(previous) = previous {
+            let exit = names.0.node().monitor(&previous);
+            let _ = tokio::time::timeout(EXIT_WAIT_MAX, exit).await;
+        }
+        Ok(())
+    }
+
+    /// Like [`Names::put`], for an actor on another node.
+    async fn register_remote(
+        names: &Names,
+        name: Key,
+        pid: &AnyPid,
+        terms: Terms,
+    ) -> Result<Option<AnyPid>, NamesError> {
         let Terms { metadata, policy, takes_over, newest_wins } = terms;
         let notifies = policy.notifies_on_wire()?;
+        let previous = if newest_wins {
+            names.0.read(|state| state.replaced_by_newest(&name, pid))
+        } else {
+            None
+        };
+
         let registration =
             Registration { name, serial: pid.serial(), metadata, notifies, takes_over };
         let question = if newest_wins {
@@ -144,7 +171,8 @@ impl Claim {
         } else {
             Question::Register(registration)
         };
-        names.ask(&pid, &question).await
+        names.ask(pid, &question).await?;
+        Ok(previous.map(|previous| names.0.node().bind(&previous)))
     }
 }
 

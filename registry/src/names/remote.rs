@@ -129,5 +129,5 @@ fn register(
     let Registration { name, serial, metadata, notifies, takes_over } = registration;
     let pid = AnyPid::unbound(names.0.node().instance().clone(), serial);
     let policy = if notifies { Policy::Notify } else { Policy::Exit };
-    names.put(&name, &pid, Terms { metadata, policy, takes_over, newest_wins })
+    names.put(&name, &pid, Terms { metadata, policy, takes_over, newest_wins }).map(drop)
 }

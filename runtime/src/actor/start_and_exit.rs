@@ -5,6 +5,7 @@ use std::future::{Future, Pending, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, AnyCell};
@@ -84,11 +85,14 @@ impl ExitReporter {
     }
 
     fn timeout(&self) -> Timed<Pending<()>> {
-        let within = match &self.spawn_reply {
+        self.node.timeout_from_now(self.time_to_start(), pending())
+    }
+
+    fn time_to_start(&self) -> Duration {
+        match &self.spawn_reply {
             Some(spawn_reply) => spawn_reply.options.timeout,
             None => SPAWN_TIMEOUT_DEFAULT,
-        };
-        self.node.timeout_from_now(within, pending())
+        }
     }
 
     fn poll_timeout_or_given_up(
@@ -97,11 +101,13 @@ impl ExitReporter {
         cx: &mut Context<'_>,
     ) -> Poll<()> {
         if Pin::new(&mut *timeout).poll(cx).is_ready() {
-            if !self.cell.core().take_start_wait() {
+            let was_queued = self.cell.core().take_start_wait();
+            if !was_queued && !self.node.has_delayed_starts(self.time_to_start()) {
                 return Poll::Ready(());
             }
 
-            // `init` has spent part of its time in a queue, so it gets a new timeout, which the next poll registers.
+            // `init` has spent part of its time in a queue, or in a wait for the data of peers. It gets a new timeout, which
+            // the next poll registers.
             *timeout = self.timeout();
             cx.waker().wake_by_ref();
         }

@@ -138,8 +138,18 @@ impl Watch {
         });
 
         while node.timeout(RECHECK_INTERVAL, &mut round).await.is_none() {
+            self.excuse_those_awaiting_the_shutdown(node);
             self.state.lock().marks.recheck_occupied();
             self.on_change.notify_one();
+        }
+    }
+
+    /// A handler that awaits the node's shutdown returns only after the drain, so the drain must not wait for it.
+    fn excuse_those_awaiting_the_shutdown(&self, node: &Node) {
+        let awaiting = node.actors_awaiting_shutdown();
+        let mut state = self.state.lock();
+        for serial in awaiting {
+            state.marks.excuse(serial);
         }
     }
 

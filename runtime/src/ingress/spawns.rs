@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use super::SessionIngress;
 use crate::codec::Check;
 use crate::error::SpawnError;
@@ -71,30 +69,33 @@ impl SessionIngress {
         }
 
         let args = EncodedMessage { key: request.args, check, payload: args };
-        if self.node.is_starting() && !self.node.has_peer_data() {
+        if self.node.is_joining() {
             return self.start_with_peer_data(request.type_name, &args, spawn_reply);
         }
         start_encoded(self.source(), &request.type_name, args, spawn_reply);
     }
 
-    /// Delays a spawn until this node has the names and caches of its peers. After half of its timeout, the actor starts without
-    /// them, because a silent peer must not keep a cluster from starting.
+    /// Delays a spawn until this node has [joined](crate::node::joining) its peers. It times out only if their data stops arriving.
     fn start_with_peer_data(
         &self,
         type_name: String,
         args: &EncodedMessage<'_>,
-        mut spawn_reply: SpawnReply,
+        spawn_reply: SpawnReply,
     ) {
         let (node, peer) = (self.node.clone(), Arc::clone(&self.peer));
         let (key, check, payload) = (args.key, args.check.0.to_vec(), args.payload.to_vec());
         self.node.run(async move {
-            let (began, timeout) = (Instant::now(), spawn_reply.options.timeout);
-            node.state_waiters().within(timeout / 2, || node.has_peer_data()).await;
+            let timeout = spawn_reply.options.timeout;
+            let is_over = || !node.is_joining() || node.is_leaving();
+            while !node.state_waiters().within(timeout, is_over).await {
+                if !node.has_delayed_starts(timeout) {
+                    return spawn_reply.fail(SpawnError::Timeout);
+                }
+            }
             if node.is_leaving() {
                 return spawn_reply.fail(SpawnError::ShuttingDown);
             }
 
-            spawn_reply.options.timeout = timeout.saturating_sub(began.elapsed());
             let args = EncodedMessage { key, check: Check(&check), payload: &payload };
             start_encoded(Source { node: &node, from: &peer }, &type_name, args, spawn_reply);
         });

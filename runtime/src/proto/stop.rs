@@ -20,9 +20,13 @@ pub(crate) use marks::{Finding, MarkerId, Marks, Origin, Outcome};
 pub(crate) use traffic::Traffic;
 
 use crate::call::CALL_TIMEOUT_DEFAULT;
+use crate::proto::timeouts::SHUTDOWN_DEFAULT;
 
 /// What a delivery leaves of the time before the deadline: a second to close the sessions, and one to save files.
 const ENDING_TIME: Duration = Duration::from_secs(2);
+
+/// How long the default drain takes at most without a deadline, so that a call which has just begun can finish.
+pub(crate) const DRAIN_DEFAULT: Duration = CALL_TIMEOUT_DEFAULT;
 
 /// The limits of a node's shutdown. No input makes any of them later.
 #[derive(Debug, Default, Clone, Copy)]
@@ -42,14 +46,16 @@ struct Deadline {
 struct Drain {
     began: Duration,
     time: Duration,
+    /// How long before the deadline the work ends at the latest, even if the reserve is shorter.
+    margin: Duration,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Input {
     /// The stop must be over within this time.
     Limited(Duration),
-    /// The node has begun to shut down, and may drain for this time.
-    Begun(Duration),
+    /// The node has begun to shut down, and may drain for this time. `None` leaves the time to the deadline.
+    Begun(Option<Duration>),
     /// The program's actors have stopped, and the node begins to wait for the delivery of what they have sent.
     Delivering,
 }
@@ -64,7 +70,12 @@ impl Schedule {
                 deadline.at = deadline.at.min(at);
                 deadline.reserve_at = deadline.reserve_at.min(reserve_at);
             }
-            Input::Begun(time) => _ = self.drain.get_or_insert(Drain { began: now, time }),
+            Input::Begun(time) => {
+                let margin = if time.is_some() { Duration::ZERO } else { SHUTDOWN_DEFAULT };
+                let default = if self.deadline.is_some() { Duration::MAX } else { DRAIN_DEFAULT };
+                let time = time.unwrap_or(default);
+                self.drain.get_or_insert(Drain { began: now, time, margin });
+            }
             Input::Delivering => _ = self.delivering_since.get_or_insert(now),
         }
     }
@@ -81,8 +92,10 @@ impl Schedule {
 
     /// When the drain stops waiting for accepted work.
     pub(crate) fn end_of_work(&self) -> Option<Duration> {
-        let Drain { began, time } = self.drain?;
-        Some(began.saturating_add(time).min(self.reserve().unwrap_or(Duration::MAX)))
+        let Drain { began, time, margin } = self.drain?;
+        let end = began.saturating_add(time);
+        let Some(Deadline { at, reserve_at }) = self.deadline else { return Some(end) };
+        Some(end.min(reserve_at).min(at.saturating_sub(margin)))
     }
 
     /// Until when actors may handle what the `terminate` of others has sent them. Half of the reserve stays for their own.

@@ -59,6 +59,7 @@ impl SupervisorSpec {
             strategy,
             intensity,
             has_explicit_intensity: false,
+            backs_off: false,
             is_restart: false,
             is_owned: false,
             auto_shutdown,
@@ -70,7 +71,7 @@ impl SupervisorSpec {
     /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.
     ///
     /// The default is 3 restarts within 5 s. `period` must be greater than zero. With 0 restarts, the supervisor gives up
-    /// at the first failure that needs one.
+    /// at the first failure that needs one. The runner's top supervisor gives up only if you set this, and otherwise backs off.
     ///
     /// The loss or lack of a node, and a taken cluster name, never count: the child is *pending*, and is retried. The
     /// default limit also ignores every restart of a child with a backoff, and the failed restarts of a child with a
@@ -78,6 +79,14 @@ impl SupervisorSpec {
     #[must_use]
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.rules.set_intensity(Intensity { restarts, period });
+        self
+    }
+
+    /// Makes the supervisor delay its restarts beyond the default intensity, instead of giving up. For the runner.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn backing_off(mut self) -> Self {
+        self.rules.backs_off = true;
         self
     }
 

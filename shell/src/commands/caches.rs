@@ -23,7 +23,7 @@ const FILL_BATCH: u64 = 1024;
 
 pub(super) async fn open(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("CACHE")?;
-    let mut opening = session.node.open_cache(&name);
+    let mut opening = session.node.open_cache(&name).without_waiting();
     if words.take_if("max") {
         opening = opening.max_entries(words.parse("N")?);
     }

@@ -60,6 +60,11 @@ impl CatchUp {
         self.progress_at = now;
     }
 
+    /// When a leader was last heard, or zero if none is known.
+    pub(super) fn leader_heard_at(&self) -> Duration {
+        self.leader_heard_at.unwrap_or_default()
+    }
+
     fn is_in_outage(&self, now: Duration) -> bool {
         self.leader_heard_at.is_none_or(|at| at + OUTAGE_MIN <= now)
     }

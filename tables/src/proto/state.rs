@@ -532,6 +532,11 @@ impl Machine for State {
         !self.list().contains(&self.me.node) || (has_heard_all && !self.lacks_vote())
     }
 
+    /// A voter waits for its vote only while a leader is present, which may have a long snapshot to send.
+    fn arrived(&self, _: &[NodeInstance]) -> u64 {
+        if self.lacks_vote() { self.catch_up.leader_heard_at().as_secs() } else { 0 }
+    }
+
     /// The group does not need this node any more, its session has ended, and another node leads. Without a quorum, the
     /// last two cannot happen.
     fn has_left(&self) -> bool {

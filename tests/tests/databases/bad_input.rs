@@ -43,7 +43,6 @@ fn a_parameter_that_is_not_obeyed_is_named_in_a_warning() -> Fallible {
         ("postgres://u:s3cret@db/shop?options=-csearch_path%3Dother", Some("`search_path`")),
         ("redis://:s3cret@cache/2?protocol=resp3", None),
         ("valkey://:s3cret@cache?accept_lost_writes=true", None),
-        ("redis://:s3cret@cache?db=2", Some("parameter=\"db\"")),
         ("redis://:s3cret@cache?ssl=true", Some("parameter=\"ssl\"")),
         ("redis://cache?password=x&s3cret=1", Some("(hidden)")),
     ] {
@@ -59,6 +58,12 @@ fn a_parameter_that_is_not_obeyed_is_named_in_a_warning() -> Fallible {
         }
     }
     Ok(())
+}
+
+#[test]
+fn the_parameter_db_of_redis_is_refused_with_the_place_of_the_data() {
+    let error = Redis::new("redis://:s3cret@cache/1?db=2").unwrap_err().to_string();
+    assert!(error.contains("the data is in redis://cache:6379/1"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -215,9 +215,9 @@ async fn an_actor_whose_child_was_refused_by_the_outer_node_can_exit() -> Fallib
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible {
+async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_refused() -> Fallible {
     let [cluster, workers, old] = ["cluster", "workers", "old"].map(|it| it.repeat(8));
-    for (accepted, count) in [(&workers, 0), (&cluster, 1), (&old, 1)] {
+    for (accepted, is_refused) in [(&workers, false), (&cluster, true), (&old, true)] {
         let start = |name, cookies: [&String; 2]| {
             Node::builder(name)
                 .cookies(cookies.map(String::as_str))
@@ -228,8 +228,10 @@ async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible 
         };
         let inner = start("shop@h1", [&cluster, &old]).await?;
         let gateway = Gateway::on(start("gate@h1", [&workers, accepted]).await?).queues([QUEUE]);
-        Supervisor::one_for_one().child(gateway.into_child()).start(&inner).await?;
-        assert_eq!(counted(&inner, "GatewayCookie"), count);
+        let started = Supervisor::one_for_one().child(gateway.into_child()).start(&inner).await;
+        let why = started.err().map(|error| error.to_string()).unwrap_or_default();
+        assert_eq!(why.contains("another cookie"), is_refused, "{why}");
+        assert_eq!(why.is_empty(), !is_refused, "{why}");
     }
     Ok(())
 }

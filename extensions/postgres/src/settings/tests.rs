@@ -50,6 +50,21 @@ fn all_forms_of_one_connection_give_the_same_settings() {
     }
 }
 
+#[test]
+fn only_a_server_on_this_machine_may_lack_tls_by_default() {
+    for (url, mode) in [
+        ("postgres://db/shop", SslMode::Require),
+        ("postgres://localhost,10.0.0.1/shop", SslMode::Require),
+        ("postgres://localhost/shop?hostaddr=10.0.0.1", SslMode::Require),
+        ("postgres://db/shop?sslmode=disable", SslMode::Disable),
+        ("postgres://db/shop?hostaddr=127.0.0.1", SslMode::Prefer),
+        ("postgres://localhost,127.0.0.2,[::1]/shop", SslMode::Prefer),
+    ] {
+        let hosts = parse(url).unwrap().hosts;
+        assert!(hosts.iter().all(|host| host.get_ssl_mode() == mode), "{url}");
+    }
+}
+
 /// A save and its jobs are in one store if the hosts are equal.
 #[test]
 fn the_default_port_does_not_make_another_store() {

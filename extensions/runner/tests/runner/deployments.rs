@@ -165,9 +165,8 @@ async fn alone_it_keeps_its_state_in_a_local_folder() {
 async fn it_keeps_its_state_in_redis_and_refuses_another_or_an_emptied_database() {
     let Some(server) = Process::durable_redis().await else { return };
     let (mut cluster, url) = (Cluster::new(), format!("redis://{}", server.address));
-    // The parameter has no effect, so only a store that exists opens with it.
     let misleading = format!("valkey://{}?db=2", server.address);
-    cluster.start(0, &[("STORE", &misleading)]).exits(1, "the database in its path").await;
+    cluster.start(0, &[("STORE", &misleading)]).exits(1, "remove the parameter `db`").await;
     let service = cluster.start(0, &[("STORE", &url), ("CREATE_UNTIL", &date_in(1))]);
     service.ready().await;
     assert_eq!(add(service).await, "1");
@@ -177,7 +176,7 @@ async fn it_keeps_its_state_in_redis_and_refuses_another_or_an_emptied_database(
         until_held_back(service, EMPTY).await;
         service.stop().await;
     }
-    cluster.start(0, &[("STORE", &misleading)]).ready().await;
+    cluster.start(0, &[("STORE", &url.replace("redis:", "valkey:"))]).ready().await;
     assert_eq!(add(&cluster.services[0]).await, "2");
 
     // The running node's next renewal writes to the emptied server.

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::node::timers::saturating_add;
-use crate::proto::stop::{Input, Schedule};
+use crate::proto::stop::{DRAIN_DEFAULT, Input, Schedule};
 
 /// How long actors without a supervisor may take to stop, when the node shuts down or their parent exits.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -44,10 +44,14 @@ impl Node {
         self.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
     }
 
-    /// Returns the time that was given to `drain_within`.
+    /// Returns the time that was given to `drain_within`, or else the default for a shutdown without a deadline.
     #[doc(hidden)]
     #[must_use]
     pub fn drain_time(&self) -> Duration {
+        self.0.drain_time.unwrap_or(DRAIN_DEFAULT)
+    }
+
+    pub(crate) fn configured_drain_time(&self) -> Option<Duration> {
         self.0.drain_time
     }
 

@@ -128,6 +128,13 @@ impl Marks {
         }
     }
 
+    /// Stops waiting for an actor that will not reach its marker.
+    pub(crate) fn excuse(&mut self, actor: u64) {
+        self.due.remove(&actor);
+        self.asked.remove(&actor);
+        self.occupied.remove(&actor);
+    }
+
     pub(crate) fn recheck_occupied(&mut self) {
         for actor in self.occupied.clone() {
             self.mark(actor, Origin::Outside);

@@ -21,10 +21,10 @@ fn the_limits_are_in_order_and_a_further_deadline_makes_none_later() {
             for second in times {
                 let mut schedule = Schedule::default();
                 schedule.handle(secs(0), Input::Limited(first));
-                schedule.handle(secs(0), Input::Begun(drain));
+                schedule.handle(secs(0), Input::Begun(Some(drain)));
                 let before = limits(&schedule);
                 schedule.handle(secs(2), Input::Limited(second));
-                schedule.handle(secs(2), Input::Begun(drain));
+                schedule.handle(secs(2), Input::Begun(Some(drain)));
 
                 let after = limits(&schedule);
                 assert!(before.is_sorted() && after.is_sorted());
@@ -39,9 +39,21 @@ fn requests_and_the_drain_share_one_reserve() {
     let mut schedule = Schedule::default();
     schedule.handle(secs(0), Input::Limited(secs(27)));
     schedule.handle(secs(5), Input::Limited(secs(22)));
-    schedule.handle(secs(5), Input::Begun(secs(30)));
+    schedule.handle(secs(5), Input::Begun(Some(secs(30))));
     assert_eq!(limits(&schedule), [13, 18, 18, 27].map(secs));
     assert_eq!(schedule.end_of_late_casts(), Some(Duration::from_millis(22_500)));
+}
+
+#[test]
+fn the_default_drain_takes_two_thirds_of_the_deadline_and_leaves_five_seconds() {
+    for (deadline, end) in [(None, 5), (Some(30), 20), (Some(9), 4), (Some(3), 0)] {
+        let mut schedule = Schedule::default();
+        if let Some(deadline) = deadline {
+            schedule.handle(secs(0), Input::Limited(secs(deadline)));
+        }
+        schedule.handle(secs(0), Input::Begun(None));
+        assert_eq!(schedule.end_of_work(), Some(secs(end)), "{deadline:?}");
+    }
 }
 
 #[test]

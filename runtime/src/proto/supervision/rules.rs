@@ -124,6 +124,8 @@ pub(crate) struct Rules {
     pub(crate) intensity: Intensity,
     /// Whether the program has set the intensity, which then counts the failed starts and crashes of all children.
     pub(crate) has_explicit_intensity: bool,
+    /// Whether the supervisor [backs off](super::backing_off) beyond the default intensity, instead of giving up.
+    pub(crate) backs_off: bool,
     /// Whether the supervisor replaces an earlier instance. An initial child that cannot start may then become pending.
     pub(crate) is_restart: bool,
     /// Whether the supervisor runs the children that an actor owns.

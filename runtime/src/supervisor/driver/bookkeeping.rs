@@ -36,6 +36,9 @@ impl Supervisor {
         if let Some(refused) = self.driver.state.take_refused_restart() {
             self.note_refused_restart(&refused, cx.node());
         }
+        if let Some(slowed) = self.driver.state.take_slowed_restart() {
+            self.report_backing_off(&slowed, cx.node());
+        }
 
         // A singleton that has finished its work must not be started by another node.
         let finished = self.driver.state.take_finished_singletons();

@@ -4,6 +4,7 @@ mod background;
 mod broadcasts;
 mod bystanders;
 mod chains;
+mod default_drain;
 mod groups;
 mod last_hosts;
 mod late_casts;

@@ -52,6 +52,7 @@ impl Run {
             strategy,
             intensity,
             has_explicit_intensity: true,
+            backs_off: false,
             is_restart: false,
             is_owned: false,
             auto_shutdown,
@@ -293,6 +294,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
     );
     let mut rules = Rules {
         has_explicit_intensity: true,
+        backs_off: false,
         is_restart: false,
         is_owned: false,
         strategy: Strategy::OneForOne,

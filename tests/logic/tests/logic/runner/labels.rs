@@ -34,6 +34,7 @@ fn invalid_labels_are_refused_with_the_variable_and_the_cause() {
         ("$LABELS", "not expanded"),
         ("zone=a,zone=b", "two values"),
         (&too_many, "at most 16"),
+        ("ZONE=a", "lower case"),
         ("gpu", "KEY=VALUE"),
         ("zone: a", "KEY=VALUE"),
         ("role=gpu zone=a", "commas between"),
@@ -50,25 +51,8 @@ fn invalid_labels_are_refused_with_the_variable_and_the_cause() {
 }
 
 #[test]
-fn an_empty_value_and_a_zone_in_capitals_are_warned_about() {
+fn an_empty_value_is_warned_about() {
     let settings = parse("role=gpu,zone=").unwrap();
     assert!(settings.to_string().starts_with("LABELS=role=gpu "), "{settings}");
     assert!(settings.warnings().concat().contains(r#"no value for "zone""#));
-
-    assert!(parse("ZONE=a").unwrap().warnings().concat().contains("lower case"));
-}
-
-#[test]
-fn a_name_close_to_a_variable_that_was_added_later_is_only_warned_about() {
-    for (name, nearest) in [
-        ("STARLINGS_LABEL", "STARLINGS_LABELS"),
-        ("STARLINGS_LEVELS", "STARLINGS_LABELS"),
-        ("STARLINGS_LABELS_FILE", "STARLINGS_LABELS"),
-        ("STARLING_LABELS", "STARLINGS_LABELS"),
-        ("STARLINGS_RECOVER", "STARLINGS_RECOVERY"),
-    ] {
-        let settings = Settings::parse_without_store("shop", [(name, "x")]).unwrap();
-        assert!(settings.warnings().concat().contains(&format!("is {nearest}")), "{name}");
-    }
-    assert!(Settings::parse_without_store("shop", [("STARLINGS_TABLE", "x")]).is_err());
 }

@@ -60,6 +60,7 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("VOTERS", "shop@h1 shop@h2 shop@h3"),
         ("DISCOVER", "HOSTS: h2:4040, h3:4040,\nDns:shop:4040"),
         ("DISCOVER", "'hosts:h2:4040,h3:4040', 'dns:shop:4040'"),
+        ("DISCOVER", "hosts:h2:4040,h3:4040,dns:shop:4040"),
         ("NAMES", "OFF"),
         ("NAMES", ""),
         ("RECOVERY", "Detour"),
@@ -106,6 +107,9 @@ fn a_misspelt_variable_is_refused_with_the_nearest_one() {
         ("STARLINGS_DISCOVERY", "DISCOVER"),
         ("STARLINGS_COOKIEFILE", "COOKIE_FILE"),
         ("STARLINGS_GRACE", "GRACE_PERIOD"),
+        ("STARLINGS_LABEL", "LABELS"),
+        ("STARLING_LABELS", "LABELS"),
+        ("STARLINGS_RECOVER", "RECOVERY"),
     ] {
         assert_eq!(
             Settings::parse("shop", [(name, "x")]).unwrap_err().to_string(),

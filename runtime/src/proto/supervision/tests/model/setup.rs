@@ -102,6 +102,7 @@ impl Setup {
             strategy,
             intensity,
             has_explicit_intensity: self.has_explicit_intensity,
+            backs_off: false,
             is_restart: false,
             is_owned: false,
             auto_shutdown,

@@ -1,0 +1,63 @@
+//! The waits of a node for the data of its peers, and their effect on spawns.
+//!
+//! A spawn from another node waits until this node has *joined*: it has received the names and declared caches of its peers
+//! for the first time. An `init` waits in the same way when it opens a cache. Neither wait is a fault of the actor, so it must
+//! not make the spawn time out.
+//!
+//! While such a wait lasts, the node therefore says again and again that its starts are delayed, to itself and to its peers.
+//! The timeout of a start is renewed if the actor's node has said so within that timeout. This applies to all starts on the
+//! node, because an `init` may be waiting for a child or a task that waits for the data. The notices end when the data stops
+//! arriving, or the node stops answering, and the timeouts then expire as usual.
+
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use crate::identity::NodeId;
+use crate::node::Node;
+use crate::remote::carrier::LaneKey;
+use crate::remote::wire::Header;
+
+/// The time between two notices. Most waits are over before the first, and the timeouts of starts are much longer.
+pub const DELAY_NOTICE_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Node {
+    /// Records whether spawns from other nodes must wait for the first data of this node's peers.
+    #[doc(hidden)]
+    pub fn set_joining(&self, is_joining: bool) {
+        self.0.is_joining.store(is_joining, SeqCst);
+        self.state_waiters().wake();
+    }
+
+    pub(crate) fn is_joining(&self) -> bool {
+        self.0.is_joining.load(SeqCst)
+    }
+
+    /// Renews the timeouts of the starts on this node. A wait for the data of peers calls this at each [`DELAY_NOTICE_INTERVAL`].
+    #[doc(hidden)]
+    pub fn delay_starts(&self) {
+        // Many waits share one notice.
+        if self.has_delayed_starts(DELAY_NOTICE_INTERVAL / 2) {
+            return;
+        }
+
+        self.own_peer().lifecycle.note_delayed_starts();
+        for peer in self.routing_peers() {
+            if peer.session().is_some_and(|session| session.schemas.accepts_ahead) {
+                peer.send_notice(LaneKey::RETURNS, &Header::StartsDelayed);
+            }
+        }
+    }
+
+    /// Whether this node has delayed its starts within the last `time`.
+    pub(crate) fn has_delayed_starts(&self, time: Duration) -> bool {
+        self.own_peer().lifecycle.has_delayed_starts(time)
+    }
+
+    /// Like [`Node::has_delayed_starts`], for this node or a connected one.
+    pub(crate) fn has_delayed_starts_on(&self, name: &NodeId, time: Duration) -> bool {
+        if name == self.name() {
+            return self.has_delayed_starts(time);
+        }
+        self.connected_peer(name).is_some_and(|peer| peer.lifecycle.has_delayed_starts(time))
+    }
+}
