@@ -77,7 +77,7 @@ impl TablesArgs {
     /// Returns the tables configuration, if the options specify one.
     pub(crate) fn config(&self) -> Option<TablesConfig> {
         let voters = self.voters().map(TablesConfig::voters);
-        let Some(file) = &self.file else { return voters };
+        let Some(file) = &self.file else { return voters.map(TablesConfig::in_memory) };
         Some(voters.unwrap_or_else(TablesConfig::alone).stored_in(file))
     }
 

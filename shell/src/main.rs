@@ -23,8 +23,8 @@
 //!   and those on residents, jobs and queues. A program's command has 30 s unless `timeout MS` precedes it, and keeps running afterwards.
 //! - `tree` shows at most 100,000 actors, and counts the rest as `omitted`. `placed` lists nodes that gave no report within
 //!   3 s as `not_asked`, and its `evening` is the state of rebalancing.
-//! - Without `--tables`, table commands fail with `NotShared` if a connected node has replicated tables or does not answer,
-//!   and `backup` always does unless there is a `--tables-file`. With `--tables`, the shell votes if the list names it.
+//! - Without `--tables`, table commands fail with `NotShared` unless there is a `--tables-file`, and even then if a
+//!   connected node has replicated tables or does not answer. With `--tables`, the shell votes if the list names it.
 //! - `verify` and `restore` start no node, and need a regular file. They and `backup` remove their temporary file on
 //!   SIGTERM or Ctrl-C.
 //!

@@ -8,7 +8,17 @@ use starlings_runtime::NodeId;
 use crate::error::TableError;
 use crate::proto::{COPIES_MAX, VOTERS_MAX};
 
-/// Configures the tables: which nodes vote, and where this node stores its replica. A list of node names converts into it.
+/// Configures the tables: which nodes vote, and where this node stores its replica.
+///
+/// Every configuration needs either `stored_in` or [`in_memory`](Self::in_memory). Otherwise the node fails to start with `NoTables`.
+///
+/// # Examples
+///
+/// ```
+/// use starlings_tables::TablesConfig;
+///
+/// let for_a_test = TablesConfig::alone().in_memory();
+/// ```
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct TablesConfig {
@@ -16,12 +26,13 @@ pub struct TablesConfig {
     voters: Option<Vec<String>>,
     #[cfg(feature = "durable")]
     pub(crate) path: Option<PathBuf>,
+    is_in_memory: bool,
     pub(crate) forbids_bootstrap: bool,
     pub(crate) replicas_max: Option<usize>,
 }
 
 impl TablesConfig {
-    /// Configures tables that this node shares with no other, as it does by default.
+    /// Configures tables that this node shares with no other, so its locks exclude no other node.
     ///
     /// Such a node does not log that it starts empty, and has no metrics about voters until it has opened a table. To
     /// monitor a single node, list it as the only voter instead. It warns when it connects to another node that uses
@@ -102,6 +113,20 @@ impl TablesConfig {
         self
     }
 
+    /// Keeps this node's replica only in memory, which suits tests, and rows that may be lost. It replaces an earlier `stored_in`.
+    ///
+    /// The rows, saved state and jobs are lost when a majority of the voters stop at once, or when a node that is
+    /// [alone](Self::alone) stops. Fencing tokens can then repeat.
+    #[doc(alias("ram_copies", "volatile", "ephemeral"))]
+    pub fn in_memory(self) -> Self {
+        Self {
+            #[cfg(feature = "durable")]
+            path: None,
+            is_in_memory: true,
+            ..self
+        }
+    }
+
     /// Sets whether the voters may create a new, empty Raft group when none of them has any rows. The default is `true`.
     /// Otherwise the first start of a cluster needs the shell's command `init`.
     ///
@@ -118,6 +143,15 @@ impl TablesConfig {
     pub fn replicas_max(mut self, count: usize) -> Self {
         self.replicas_max = Some(count.min(COPIES_MAX));
         self
+    }
+
+    /// Fails unless the program has accepted that the rows are only in memory.
+    pub(crate) fn check_in_memory(&self) -> Result<(), TableError> {
+        if self.is_in_memory {
+            return Ok(());
+        }
+        let remedy = "its `TablesConfig` must say where the rows are kept: call `stored_in(file)`, which needs the feature `durable`, or `in_memory()` if they may be lost";
+        Err(TableError::NoTables(remedy.to_owned()))
     }
 
     pub(crate) fn list(&self) -> Result<Vec<NodeId>, TableError> {

@@ -5,16 +5,6 @@
 //! [`Idempotent`] makes a call safe to retry, and [`Outboxes`] lists the messages that cannot be delivered. The manual's page
 //! "Durable actors" is the guide.
 //!
-//! # `Strict` and `true`
-//!
-//! Both values of `durable` open the same data, so a deployment can change one into the other.
-//!
-//! | | `Strict` | `true` |
-//! |---|---|---|
-//! | a call or a reminder returns an `Err` | it is rolled back, and the `Err` is its reply | it commits |
-//! | idempotency keys are kept for | a day | ten minutes |
-//! | `clear_state` | also cancels the actor's reminders | leaves them |
-//!
 //! # The state
 //!
 //! An optional, synchronous `init` returns the first state; without one, that is `Default::default()`. `init` runs at every
@@ -46,7 +36,8 @@
 //! A handler commits when it returns. One write stores the commits of many
 //! handlers, and is retried through an outage, as with [`persist`](crate::SaveState::persist).
 //!
-//! With either value, a handler is rolled back in these cases:
+//! A call or a reminder that returns an `Err` is rolled back, and the `Err` is its reply. If a refusal must be stored, as when
+//! failed logins are counted, return it within `Ok`. A handler is also rolled back in these cases:
 //!
 //! | Cause | The error of a call without an idempotency key |
 //! |---|---|
@@ -101,12 +92,12 @@ mod listing;
 mod loading;
 mod local_calls;
 mod marks;
+mod memos;
 mod queue;
 mod receiver;
 mod receiving;
 pub(crate) mod record;
 mod relay;
-mod reminder_replies;
 mod reminder_worker;
 mod reminders;
 pub(crate) mod report;
@@ -165,19 +156,16 @@ const DAY_SECS: u64 = 86_400;
 /// A durable actor. `#[actor(name = "..", durable = Strict)]` implements this trait.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a durable actor",
-    note = "write `#[actor(name = \"..\", durable = true)]`"
+    note = "write `#[actor(name = \"..\", durable = Strict)]`"
 )]
 #[doc(alias("durable object", "persistence"))]
 pub trait Durable: Addressable + Serialize + DeserializeOwned {
     /// What [`DurableCx::send`] returns. It has the actor's casts, and its calls that return nothing.
     type Sender<'a>;
 
-    /// Whether the actor has [`durable = Strict`](self#strict-and-true).
-    const IS_STRICT: bool = false;
-
-    /// For how many seconds an idempotency key is kept: a day with `Strict`, and otherwise ten minutes. The option `idempotency_secs` sets this.
+    /// For how many seconds an idempotency key is kept: by default, a day. The option `idempotency_secs` sets this.
     /// A change does not affect the keys that are already stored.
-    const IDEMPOTENCY_SECS: u64 = if Self::IS_STRICT { DAY_SECS } else { 600 };
+    const IDEMPOTENCY_SECS: u64 = DAY_SECS;
 
     /// The stored fields that the program has [removed for good](self#changing-the-struct). The option
     /// `removed_fields("fax", "address.county")` sets this.
@@ -257,7 +245,7 @@ pub trait DurableCx<A> {
 
     /// Deletes the stored state when this handler commits. The actor continues with its first state, and owns its record until it exits.
     ///
-    /// With `Strict`, this also cancels the reminders that the actor has set so far. Its messages are still delivered, and its idempotency
+    /// This also cancels the reminders that the actor has set so far. Its messages are still delivered, and its idempotency
     /// keys stay with their replies until they expire. A later message starts it again. If its node crashes before it exits, a record
     /// with only its key stays until a host has started the actor again, as one does within seconds, and that instance exits.
     ///
@@ -285,9 +273,6 @@ impl<A: Durable> DurableCx<A> for Cx<A> {
     fn clear_state(&self) {
         let instance = staging::instance_for_staging(self);
         instance.state.lock().book().staged.clears_state = true;
-
-        if A::IS_STRICT {
-            reminders::cancel_all(self);
-        }
+        reminders::cancel_all(self);
     }
 }

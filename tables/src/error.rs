@@ -198,12 +198,17 @@ pub enum TableError {
     /// says why, and what to do.
     #[error("this node's store does not hold the saved state: {}", Escaped(.0))]
     WrongStore(String),
-    /// The settings of `starlings-runner` give this node's tables no place. The text says what to set.
+    /// The node was given no tables, or no place for their rows. The text says what to set.
     #[error("this node has no tables: {}", Escaped(.0))]
     NoTables(String),
     /// [`set_voters`](crate::Tables::set_voters) was refused or interrupted.
     #[error(transparent)]
     Voters(#[from] VotersError),
+    /// A transaction's closure has read a table without its [`Tx`](crate::Tx). Both that read and the transaction fail.
+    #[error(
+        "a transaction's closure must read through `tx`, because other reads are not checked for conflicts: use `tx.get`, `tx.range` or `tx.find`, or read before the transaction"
+    )]
+    UntrackedRead,
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -260,6 +265,7 @@ impl TableError {
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
             Self::NoTables(_) => "NoTables",
+            Self::UntrackedRead => "UntrackedRead",
             Self::Voters(VotersError::NotConnected(_)) => "NotConnected",
             Self::Voters(VotersError::InProgress) => "InProgress",
             Self::Voters(VotersError::Interrupted(_)) => "Interrupted",

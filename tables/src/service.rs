@@ -8,7 +8,7 @@ use bytes::Bytes;
 use starlings_replication::Driver;
 use starlings_runtime::service::{KeptStore, Phase};
 use starlings_runtime::{ChildSpec, Node, NodeId};
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
@@ -31,6 +31,13 @@ pub(crate) const TABLES: &str = "starlings.tables";
 /// How long a caller waits for the machine, which answers after 5 s unless its server is gone.
 const PATIENCE: Duration = WAIT_MAX.saturating_add(Duration::from_secs(1));
 
+/// The text of [`TableError::NoTables`] on a node that has no store at all.
+const NO_STORE: &str = "call `tables` on its builder, as in `.tables(TablesConfig::alone().stored_in(file))`, or with `TablesConfig::voters` in a cluster; \
+    durable actors, saved state and locks can also use a database, with `store`";
+
+/// The same, on a node that has a database.
+const ONLY_DATABASE: &str = "its database keeps only saved state and locks: call `tables` on its builder too, or `jobs_in` to keep jobs in the database";
+
 /// This node's access to the strongly consistent store: tables, transactions, locks and strong names.
 ///
 /// `node.tables()` returns this handle, which is cheap to clone. The node has shortcuts for the common operations, so
@@ -38,8 +45,8 @@ const PATIENCE: Duration = WAIT_MAX.saturating_add(Duration::from_secs(1));
 /// [`voters`](Self::voters) and [`ready`](Self::ready).
 ///
 /// All tables are replicated by one Raft group, whose voters you list with `tables` on the node builder. A write needs
-/// a quorum of the voters, so the minority side of a partition cannot write. A node without a list of voters has its own
-/// tables, which it shares with no other node.
+/// a quorum of the voters, so the minority side of a partition cannot write. On a node whose builder had no call of `tables`,
+/// whatever needs the tables fails with [`NoTables`](TableError::NoTables).
 ///
 /// # Examples
 ///
@@ -51,8 +58,8 @@ pub struct Tables(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     driver: Arc<Driver<State, Shared>>,
-    /// Set once its server stands under a supervisor.
-    is_started: OnceCell<()>,
+    /// Whether the node has tables. Otherwise no server runs, and only the database can be used.
+    is_configured: bool,
     is_standalone: bool,
     /// Set if saved state, locks and strong names are not kept in the tables.
     database: Option<Arc<Database>>,
@@ -67,12 +74,14 @@ impl WeakTables {
     }
 }
 
-/// The extension of a node whose tables must not start at their first use. It holds the text of [`TableError::NoTables`].
+/// The extension of a node that is not configured through its builder. It holds the remedy that [`TableError::NoTables`] names.
 #[derive(Debug)]
 pub struct NoTables(pub &'static str);
 
 /// Where a node keeps its replica.
 enum Storage {
+    /// The node has no tables.
+    Nowhere,
     Memory,
     /// `saved` is what the file contained at the start; `None` if the file is new.
     #[cfg(feature = "durable")]
@@ -93,7 +102,7 @@ pub(crate) enum Written {
 /// of the node's own services.
 ///
 /// # Errors
-/// `BadList` or `Storage`; nothing is left open.
+/// `BadList`, `NoTables` or `Storage`; nothing is left open.
 pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
     let list = config.list()?;
     node.on_phase(Phase::Peers, "tables", |node| {
@@ -101,7 +110,6 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     });
     let configured = |storage| {
         let tables = Tables::new(node, list.clone(), storage);
-        let _ = tables.0.is_started.set(());
         node.follow(Arc::new(DeathListener(WeakTables(Arc::downgrade(&tables.0)))));
         node.extension::<Arc<dyn KeptStore>>(|| Arc::new(KeptKeys(tables.clone())));
         if config.forbids_bootstrap {
@@ -119,19 +127,20 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
         let tables = node.extension(|| configured(storage));
         return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
     }
+    config.check_in_memory()?;
     Ok(vec![node.extension(|| configured(Storage::Memory)).child()])
 }
 
 impl Tables {
-    /// The tables of a node. Without a configuration, they are its own, and start when they are first used.
+    /// The tables of a node. Without a configuration, every use of them fails.
     #[doc(hidden)]
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let alone = || Self::new(node, Vec::new(), Storage::Memory);
+        let absent = || Self::new(node, Vec::new(), Storage::Nowhere);
         // A node that has shut down would keep them, and they the node.
         let kept =
-            if node.is_leaving() { node.find_extension() } else { Some(node.extension(alone)) };
-        kept.as_deref().cloned().unwrap_or_else(alone)
+            if node.is_leaving() { node.find_extension() } else { Some(node.extension(absent)) };
+        kept.as_deref().cloned().unwrap_or_else(absent)
     }
 
     /// Whether a node has a vote in tables that it shares with others.
@@ -165,8 +174,9 @@ impl Tables {
     }
 
     fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
+        let is_configured = !matches!(storage, Storage::Nowhere);
         let (shared, file) = match storage {
-            Storage::Memory => (Shared::default(), None),
+            Storage::Nowhere | Storage::Memory => (Shared::default(), None),
             #[cfg(feature = "durable")]
             Storage::File { file, saved } => {
                 (Shared { file: Some(file), ..Shared::default() }, Some(saved.map(|saved| *saved)))
@@ -188,7 +198,7 @@ impl Tables {
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
         Self(Arc::new(Inner {
             driver,
-            is_started: OnceCell::new(),
+            is_configured,
             is_standalone,
             database: node.find_extension(),
         }))
@@ -217,11 +227,11 @@ impl Tables {
         self.0.database.as_ref()
     }
 
-    /// Whether the tables were configured, or have been used.
+    /// Whether the node has tables.
     #[doc(hidden)]
     #[must_use]
-    pub fn are_started(&self) -> bool {
-        self.0.is_started.initialized()
+    pub fn are_configured(&self) -> bool {
+        self.0.is_configured
     }
 
     /// Why a save or a lock has not got through.
@@ -233,20 +243,27 @@ impl Tables {
         self.driver().effects()
     }
 
-    /// Fails with `NoTables` if the node has that extension.
+    /// Fails with `NoTables` unless the node has tables.
     #[doc(hidden)]
-    pub fn check_allowed(&self) -> Result<(), TableError> {
-        let refusal = self.node().find_extension::<NoTables>();
-        refusal.map_or(Ok(()), |it| Err(TableError::NoTables(it.0.to_owned())))
+    pub fn check_configured(&self) -> Result<(), TableError> {
+        if self.are_configured() {
+            return Ok(());
+        }
+        // A node that has shut down has dropped the tables that it had.
+        if self.node().is_leaving() {
+            return Err(TableError::Closed);
+        }
+
+        let remedy = match self.node().find_extension::<NoTables>() {
+            Some(refusal) => refusal.0,
+            None if self.database().is_some() => ONLY_DATABASE,
+            None => NO_STORE,
+        };
+        Err(TableError::NoTables(remedy.to_owned()))
     }
 
-    /// Starts the server if it is the first use.
-    pub(crate) async fn check_open(&self) -> Result<(), TableError> {
-        if !self.0.is_started.initialized() {
-            self.check_allowed()?;
-            let start = || Box::pin(starlings_replication::start(self.node(), self.child()));
-            self.0.is_started.get_or_try_init(start).await.map_err(|_| TableError::Closed)?;
-        }
+    pub(crate) fn check_open(&self) -> Result<(), TableError> {
+        self.check_configured()?;
         self.driver().check_open().map_err(|_| TableError::Closed)
     }
 
@@ -283,6 +300,10 @@ impl Tables {
 
     /// The error of a local read while there are no rows.
     pub(crate) fn why_no_view(&self) -> TableError {
+        if let Err(error) = self.check_configured() {
+            return error;
+        }
+
         let trouble = self.trouble();
         if matches!(trouble, TableError::NoQuorum(_)) && self.is_guest() {
             TableError::NoReplica
@@ -317,7 +338,7 @@ impl Tables {
     /// Waits until this node's later reads include all writes that were acknowledged before this call, on whichever node.
     pub(crate) async fn catch_up(&self) -> Result<(), TableError> {
         consume_budget().await;
-        self.check_open().await?;
+        self.check_open()?;
         let (reader, is_fresh) = oneshot::channel();
         self.driver().apply(|state, now, outbox| {
             state.halt().map_or(Ok(()), Err)?;
@@ -357,7 +378,7 @@ impl Tables {
         content: Content,
         kind: WriteKind,
     ) -> Result<Written, TableError> {
-        self.check_open().await?;
+        self.check_open()?;
         let permit = self.shared().write_window.reserve(change.len(), kind).await?;
         let (reply_to, mut reply) = oneshot::channel();
         let taken = self

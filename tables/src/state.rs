@@ -61,7 +61,8 @@ pub use states::{SavedRows, SavedStates, StateHosts};
 /// The state has one owner: the instance that called [`saved`](SaveState::saved) last. After a partition or a pause, an
 /// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
 /// before its next message. Calls that it has not begun fail with `NoProc`, so a `Ref` sends them to the successor, and
-/// casts that it has not begun are passed on to the successor.
+/// casts that it has not begun are passed on to the successor. An instance that has lost its store cannot tell whether it was
+/// replaced, so it stops handling messages [after 2 s](SaveState::max_staleness).
 ///
 /// Most programs should use [durable actors](crate::durable) instead, which need none of these methods. Use this trait if handlers must
 /// be `async`, or must write rows of tables.
@@ -76,7 +77,6 @@ pub use states::{SavedRows, SavedStates, StateHosts};
 /// - Prefer `persist` to `save`. If you use `save`, change the actor's fields only after it has returned `Ok`.
 /// - `persist` delays only replies, so await `save` before any other side effect that must follow the write.
 /// - To reset a running actor, let it call `remove_saved`. A removal from outside loses the actor's concurrent changes.
-/// - Set [`max_staleness`](SaveState::max_staleness) if a replaced instance must not answer from old state in a partition.
 ///
 /// # Examples
 ///
@@ -95,7 +95,7 @@ pub trait SaveState {
     /// never saves leaves no rows when it exits.
     ///
     /// # Errors
-    /// `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged;
+    /// `NoTables` if the node has no store; `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged;
     /// `WrongStore`; and the errors of a transaction.
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
@@ -188,18 +188,15 @@ pub trait SaveState {
     /// The same as [`SaveState::save`].
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>>;
 
-    /// Bounds how stale the answers of this instance can be, even in a partition. Call it in `init`.
+    /// Bounds how stale the answers of this instance can be, even in a partition. The default is 2 s. Call it in `init`.
     ///
-    /// The instance then begins a message or an event only if a quorum has confirmed it as the owner within `time`. With
+    /// The instance begins a message or an event only if a quorum has confirmed it as the owner within `time`. With
     /// zero, each message waits for a confirmation of its own, so reads are linearizable if handlers use `persist` or await
     /// their saves.
     /// Without a quorum, messages wait in the mailbox and calls time out.
     ///
-    /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
-    /// arrives within 250 ms. An actor type that has reminders waits instead, as with a `time` of 2 s.
-    ///
-    /// A successful save counts as a confirmation. When the node reaches the Raft leader again after an outage, the
-    /// actor pauses until the node's replica has caught up.
+    /// A successful save counts as a confirmation. A longer time keeps reads available through an outage of the store, but an
+    /// instance that was replaced may then answer from its old state for that long.
     fn max_staleness(&self, time: Duration) {
         let _ = time;
     }

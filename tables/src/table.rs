@@ -31,6 +31,7 @@ use crate::proto::rows::{Rows, Within};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::Encoded;
+use crate::transaction::untracked::check_outside_transaction;
 pub use atomic::Versioned;
 use catalog::{CATALOG, Description, check_name};
 
@@ -117,7 +118,7 @@ impl Tables {
     /// The first write determines the table's key type.
     ///
     /// # Errors
-    /// `BadName`, `WrongKey`, `Halted` or `Closed`.
+    /// `NoTables`, `BadName`, `WrongKey`, `Halted` or `Closed`.
     pub async fn open<K: TableKey, V: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -193,7 +194,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     ///
     /// # Errors
     /// `BadValue` or `WrongKey` if the table was written with other types. `NoQuorum` until the local replica has caught up
-    /// for the first time, and `NoReplica` on a node that has none.
+    /// for the first time, and `NoReplica` on a node that has none. `UntrackedRead` within the closure of a transaction.
     ///
     /// # Examples
     ///
@@ -202,6 +203,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     where
         K: Borrow<Q>,
     {
+        check_outside_transaction()?;
         let view = self.raw.tables.shared().view.load();
         let view = view.as_ref().ok_or_else(|| self.raw.tables.why_no_view())?;
         self.raw.check_keys(view)?;
@@ -241,8 +243,10 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Returns a snapshot of the local replica. This costs no more than cloning an `Arc`.
     ///
     /// # Errors
-    /// `WrongKey`, or `NoQuorum` until the local replica has caught up for the first time.
+    /// `WrongKey`, or `NoQuorum` until the local replica has caught up for the first time. `UntrackedRead` within the closure of a
+    /// transaction.
     pub fn snapshot(&self) -> Result<TableSnapshot<K, V>, TableError> {
+        check_outside_transaction()?;
         self.at(self.raw.tables.view()?)
     }
 
@@ -251,6 +255,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// # Errors
     /// `WrongKey`; `NoQuorum` after 5 s.
     pub async fn fresh(&self) -> Result<TableSnapshot<K, V>, TableError> {
+        check_outside_transaction()?;
         self.at(self.raw.tables.fresh_view().await?)
     }
 

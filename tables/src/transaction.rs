@@ -5,6 +5,7 @@ mod detached;
 mod read_set;
 mod retry_loop;
 mod row_queue;
+pub(crate) mod untracked;
 mod write_key;
 
 use std::borrow::Borrow;

@@ -49,7 +49,7 @@ pub enum JobError {
     Full(String),
     /// The node has a cookie, but neither a list of voters nor a database for jobs, so no other node would see its jobs.
     #[error(
-        "this node has a cookie but does not share the cluster's tables: call `.tables([..])` on its builder with the same list of voters as on the nodes that run the queue, or `.jobs_in(..)` with the same database (for the runner, set STARLINGS_VOTERS or STARLINGS_STORE); a worker outside the cluster cannot add or finish jobs"
+        "this node has a cookie but does not share the cluster's tables: call `tables` on its builder with the same `TablesConfig::voters` as on the nodes that run the queue, or `.jobs_in(..)` with the same database (for the runner, set STARLINGS_VOTERS or STARLINGS_STORE); a worker outside the cluster cannot add or finish jobs"
     )]
     NotShared,
     /// The attempt is no longer the job's current one, or the job was cancelled or is already finished. Adding a job again fails

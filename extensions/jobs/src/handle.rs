@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use starlings_runtime::service::ReadBack;
 use starlings_runtime::{BoxFuture, Node, RemoteFunction};
-use starlings_tables::{OwnerFence, TableError, Tables, Tx};
+use starlings_tables::{NoTables, OwnerFence, TableError, Tables, Tx};
 
 use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;
@@ -189,11 +189,8 @@ impl QueueHandle {
     /// Returns the store, if `node` may use it.
     pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<dyn QueueStore>, JobError> {
         JobError::check_name(self.name())?;
-        if !is_in_database(&self.node) && Tables::of(node).are_private_in_a_cluster() {
-            Tables::of(node).check_allowed()?;
-            // A node that has shut down has dropped its tables, and gets private ones instead.
-            let is_closed = node.is_leaving() && node.find_extension::<Tables>().is_none();
-            return Err(if is_closed { TableError::Closed.into() } else { JobError::NotShared });
+        if !is_in_database(&self.node) {
+            check_tables(node)?;
         }
         crate::problems::watch_for_unserved_work(node);
         Ok(&self.store)
@@ -295,4 +292,16 @@ impl IntoFuture for Cancel {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move { Ok(self.queue.commit(&self.to_change()?.1).await? == Changed::Done) })
     }
+}
+
+/// Fails unless the node has tables, and shares them with the nodes that can connect to it.
+fn check_tables(node: &Node) -> Result<(), JobError> {
+    let tables = Tables::of(node);
+    // The runner's remedy names its variables, and a node that has shut down has dropped its tables.
+    let has_other_cause = node.find_extension::<NoTables>().is_some()
+        || (node.is_leaving() && !tables.are_configured());
+    if tables.are_private_in_a_cluster() && !has_other_cause {
+        return Err(JobError::NotShared);
+    }
+    Ok(tables.check_configured()?)
 }

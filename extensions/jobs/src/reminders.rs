@@ -2,9 +2,7 @@
 //!
 //! A durable actor [ends](ending) a reminder in the commit of its handler. For any other actor,
 //! the reply acknowledges the reminder, and is held until the actor's state is durable. An event has no reply and does
-//! not cross nodes, so it would need a second way of delivery. A handler that writes nothing acknowledges too, so
-//! actors with reminders confirm by default that they own their state. Confirming only before a reminder would keep
-//! their other calls available without a quorum, but would need a flag in each call. The call has no deadline, because
+//! not cross nodes, so it would need a second way of delivery. The call has no deadline, because
 //! a reminder that timed out would starve behind a busy mailbox, or run again although it was handled.
 //!
 //! On the actor's node, a delivery is exempt from the capacity of the mailbox, and on another node it waits until that
@@ -14,7 +12,6 @@
 mod ending;
 pub(crate) mod ordering;
 
-use std::any::TypeId;
 use std::fmt::Display;
 use std::future::IntoFuture;
 use std::sync::Arc;
@@ -27,7 +24,7 @@ use starlings_registry::DEFAULT_SCOPE;
 use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
-    Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefCall, RefError, Supervisor,
+    Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
 use starlings_tables::durable::generated::{
     CancelReminders, Codec, EndReminder, Progress, Reminding, missed_occurrences,
@@ -135,8 +132,7 @@ impl Reminder {
 /// every 2 minutes. These attempts are not failures, and the actor's later reminders wait.
 /// A singleton's reminders work only if its name is in the default scope.
 ///
-/// An instance that was replaced must not judge a reminder by its outdated state. So an actor type with reminders and
-/// saved state behaves as if it had called `cx.max_staleness` with 2 s: without a quorum, its calls time out.
+/// If you raise `cx.max_staleness`, an instance that was replaced can handle a reminder with its outdated state.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("alarm", "durable timer"))]
@@ -147,10 +143,6 @@ pub struct Reminders {
 /// The actor types whose reminders this node delivers.
 #[derive(Default)]
 struct Declared(RwLock<OrdSet<&'static str>>);
-
-/// The actor types for which this node has warned that their reminders can repeat.
-#[derive(Default)]
-struct Warned(RwLock<OrdSet<&'static str>>);
 
 impl Reminders {
     /// The name of the queue that holds all reminders. Use it to inspect, retry or pause them.
@@ -170,13 +162,8 @@ impl Reminders {
     /// for it. After a shutdown, a replaced instance or a lost node, it is retried too, but that is not a failure.
     ///
     /// A durable actor ends the reminder in the commit of a handler that does not return an `Err`. Whatever `call` does after the
-    /// first such commit is not retried, so let the handler enqueue a job for further work. With `Strict`, the reminder waits and is
+    /// first such commit is not retried, so let the handler enqueue a job for further work. The reminder waits and is
     /// reported while the actor's node does not run `Reminders`.
-    ///
-    /// With `durable = true`, a future other than the call itself is retried until it succeeds, and is not told what it missed.
-    /// It may have undone a call, so a retry after an error or a crash repeats all its calls: give them idempotency keys, or use `Strict`.
-    /// A closure that only chooses a method needs no `async`: it can return the call itself, which takes effect once.
-    /// On a node without `Reminders`, even that call can run again if it is `#[local]`, or if the store has the format of 0.1.4.
     ///
     /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
@@ -197,12 +184,6 @@ impl Reminders {
             Box::pin(async move { deliver(&*call, &node, job, args).await })
         });
         self.worker.settings.on_start.push(declare::<A>);
-        if codec_of::<A>().is_some_and(|codec| !may_end::<A, C, R>(codec)) {
-            self.worker.settings.on_start.push(|node| {
-                warn_of_repeats(node, A::NAME);
-                Ok(())
-            });
-        }
         Self { worker: self.worker.handler(A::NAME, handler) }
     }
 
@@ -244,28 +225,12 @@ fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
         node.extension(|| CancelReminders(cancel_all));
     }
     node.extension(Declared::default).0.write().insert(A::NAME);
-    // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.
-    OwnerFence::require_confirmation::<A>(node);
     Ok(())
 }
 
 /// Returns `None` unless the actor type is durable.
 fn codec_of<A: Addressable>() -> Option<Codec> {
     A::durable_codec()?.downcast_ref::<Codec>().copied()
-}
-
-/// Whether the commit of a handler may end a reminder whose closure returns a `C`. With `durable = true`, programs may rely on the
-/// retry of whatever their future does after a call (D168).
-fn may_end<A: Addressable, C: 'static, R: 'static>(codec: Codec) -> bool {
-    codec.is_strict || TypeId::of::<C>() == TypeId::of::<RefCall<A, R>>()
-}
-
-fn warn_of_repeats(node: &Node, actor_type: &'static str) {
-    let is_first = node.extension(Warned::default).0.write().insert(actor_type);
-    if is_first {
-        tracing::warn!(node = %node.name(), kind = actor_type,
-            "the reminders of a durable actor can take effect twice, because the closure of `Reminders::deliver` does not return the call itself: return the call without `async`, use `durable = Strict`, or give the calls idempotency keys");
-    }
 }
 
 pub(crate) fn cancel_all(tx: &mut Tx<'_>, actor: &StateKey) -> Result<(), TableError> {
@@ -312,19 +277,11 @@ where
         async { answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of) }
     };
     let outcome = if let Some(codec) = codec_of::<A>() {
-        let may_end = may_end::<A, C, R>(codec);
-        if may_end {
-            // Each earlier run of this job has delivered one occurrence.
-            let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
-            delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());
-        }
-        deliver_durably(
-            run,
-            actor,
-            codec,
-            ending::Attempt { node: node.clone(), job, delivery, period, may_end },
-        )
-        .await
+        // Each earlier run of this job has delivered one occurrence.
+        let earlier = (delivery.reminder.due - first).checked_div(period).unwrap_or(0);
+        delivery.reminder.missed = earlier.saturating_sub(job.run().wrapping_sub(1).into());
+        let attempt = ending::Attempt { node: node.clone(), job, delivery, period };
+        deliver_durably(run, actor, codec, attempt).await
     } else {
         run(actor, delivery.reminder).await
     };
@@ -338,7 +295,7 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
     attempt: ending::Attempt,
 ) -> Outcome {
     let reminder = attempt.delivery.reminder.clone();
-    let counts_missed = attempt.may_end && attempt.period > 0;
+    let counts_missed = attempt.period > 0;
     let (node, to) = (attempt.node.clone(), (*actor).as_ref().clone());
     let reminding = Arc::new(Reminding::new(node, to, codec, Box::new(attempt)));
     let detour = Arc::downgrade(&reminding);
@@ -352,14 +309,8 @@ async fn deliver_durably<A: Addressable, F: Future<Output = Outcome>>(
         outcome = outcome_of_error(&error);
     }
 
-    let progress = reminding.progress();
-    if matches!(progress, Progress::Begun | Progress::Handled)
-        && let Some(reminding) = Arc::into_inner(reminding)
-    {
-        reminding.forget();
-    }
-    match progress {
-        Progress::Open | Progress::Begun | Progress::Ended => outcome,
+    match reminding.progress() {
+        Progress::Open | Progress::Ended => outcome,
         Progress::Handled => outcome_of(()),
         Progress::Withdrawn => Outcome::Interrupted,
     }

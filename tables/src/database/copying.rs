@@ -156,7 +156,7 @@ impl Tables {
         Box::pin(async {
             let key = Stage::key();
             let loaded = database.begin().load(&key).await?;
-            let may_lack_copy = loaded.state.is_none() && self.are_started();
+            let may_lack_copy = loaded.state.is_none() && self.are_configured();
             let accept = || async {
                 if may_lack_copy && self.has_moved(database, kind).await? {
                     let record = || Stage::Moved.record(&*database.store, self.node());
@@ -187,7 +187,7 @@ impl Tables {
     async fn check_stage(&self, stage: &Loaded) -> Result<(), TableError> {
         let why = match Stage::of(stage)? {
             Some(Stage::Copying(_)) => "the copy from the tables is not complete: repeat the copy",
-            Some(Stage::Copied(digest)) if self.are_started() => match self.first_view().await {
+            Some(Stage::Copied(digest)) if self.are_configured() => match self.first_view().await {
                 Err(TableError::NoReplica) => return Ok(()),
                 // Tables without a file lose their states when all nodes stop.
                 Ok(view) if [digest, 0].contains(&digest_of(&view)) => return Ok(()),

@@ -35,7 +35,6 @@ pub(super) struct Health {
     failing: OrdMap<Purpose, Failing>,
     /// Whether the log's latest word is that the database fails.
     has_warned: bool,
-    answered_at: Option<Instant>,
     pub(super) operations: u64,
     pub(super) failures: u64,
     /// The sum of the durations of all operations.
@@ -66,9 +65,6 @@ impl Health {
         self.operations += 1;
         self.failures += u64::from(error.is_some());
         self.busy += began.elapsed();
-        if error.is_none() {
-            self.answered_at = Some(Instant::now());
-        }
         self.note_outcome(purpose, began, error);
     }
 
@@ -140,11 +136,6 @@ impl Database {
     pub(crate) fn current_id(&self) -> Option<String> {
         let id = self.health.lock().renewal.as_ref().map(|it| it.store_id.clone());
         id.filter(|_| self.has_session())
-    }
-
-    /// For how long no operation has succeeded.
-    pub(crate) fn silence(&self) -> Duration {
-        self.health.lock().answered_at.map_or(Duration::MAX, |at| at.elapsed())
     }
 
     /// Why an operation has not got through.

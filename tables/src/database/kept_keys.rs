@@ -36,7 +36,7 @@ pub(super) struct KeptInDatabase {
 
 impl KeptInDatabase {
     fn in_tables(&self) -> Option<KeptKeys> {
-        let tables = self.node.find_extension::<Tables>().filter(|it| it.are_started())?;
+        let tables = self.node.find_extension::<Tables>().filter(|it| it.are_configured())?;
         Some(KeptKeys(Tables::clone(&tables)))
     }
 

@@ -116,9 +116,9 @@ pub(super) struct Staged {
     pub(super) changes_bytes: usize,
     /// Whether it has called `clear_state`.
     pub(super) clears_state: bool,
-    /// Whether a strict actor has replied with an `Err`, so that only the receipt is committed.
+    /// Whether the handler has replied with an `Err`, so that only the receipt is committed.
     pub(super) is_declined: bool,
-    /// Ends the reminder that is being handled, or stores its memo, if the turn commits anything.
+    /// Ends the reminder that is being handled, if the turn commits anything.
     pub(super) reminder_change: Option<Change>,
     /// Whether the turn has an effect outside the store. If so, `reminder_change` is stored even if nothing else is.
     pub(super) has_effects: bool,

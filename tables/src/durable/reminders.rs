@@ -1,4 +1,4 @@
-//! The actor's side of a reminder: the commit of its handler also ends its job, or else stores a [memo](super::reminder_replies).
+//! The actor's side of a reminder: the commit of its handler also ends its job.
 //!
 //! A handler cannot wait for a read, so the [worker](super::reminder_worker) reads the job. It first leaves a [`Ticket`] with the instance.
 //! The answer passes the output gate, so the read sees every earlier commit, and any later change of the reminder revokes the ticket.
@@ -15,7 +15,7 @@ use super::Durable;
 use super::in_memory::{Book, Receipt, Staged, instance_of};
 use super::staging::add_change;
 use super::submit::StateChange;
-use super::wire::{Due, Proof, ReminderId, Response, Ticket, encode};
+use super::wire::{Due, Occurrence, Proof, ReminderId, Response, Ticket, encode};
 use crate::ReservedTable;
 use crate::error::TableError;
 use crate::proto::tree::Item as _;
@@ -141,15 +141,21 @@ impl Instance {
             self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
         let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
 
+        let occurrence = match &due.proof {
+            Proof::End(occurrence) => Some(occurrence),
+            Proof::None => None,
+            Proof::Memo(_) => {
+                return Response::Refused("the actor's node must run `Reminders`".to_owned());
+            }
+        };
+
         let commits_before = self.state.lock().output.persisted();
-        let mut counts = matches!(due.proof, Proof::Memo(_) | Proof::None);
-        if let Proof::End(occurrence) = &due.proof {
-            MISSED.set(occurrence.missed);
-        }
+        let mut counts = occurrence.is_none();
+        MISSED.set(occurrence.map_or(0, |occurrence| occurrence.missed));
         let reply = turn(&mut |is_err| {
             if !is_err {
                 counts = true;
-                let change = self.prove(reminder.clone(), &due.proof);
+                let change = self.prove(reminder.clone(), occurrence);
                 self.state.lock().book().staged.reminder_change =
                     change.map(Change::without_caller);
             }
@@ -176,21 +182,15 @@ impl Instance {
     }
 
     /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
-    fn prove(&self, reminder: ReminderId, proof: &Proof) -> Option<Apply> {
+    fn prove(&self, reminder: ReminderId, occurrence: Option<&Occurrence>) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
-        match proof {
+        let Some(occurrence) = occurrence else {
             // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
-            Proof::None => Some(Box::new(|_| Ok(()))),
-            Proof::End(occurrence) => {
-                let end = self.tables.node().find_extension::<EndReminder>()?.0;
-                let successor = if is_revoked { None } else { occurrence.successor.clone() };
-                Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
-            }
-            Proof::Memo(key) => {
-                // Like the end of a job, a memo does not count towards the handler's limit.
-                let rows = self.memo_rows(key)?;
-                Some(Box::new(move |tx| tx.change_rows(&rows)))
-            }
-        }
+            return Some(Box::new(|_| Ok(())));
+        };
+
+        let end = self.tables.node().find_extension::<EndReminder>()?.0;
+        let successor = if is_revoked { None } else { occurrence.successor.clone() };
+        Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))
     }
 }

@@ -279,8 +279,7 @@ fn run_turn<A: Durable>(
             Ok(())
         })
     });
-    let is_declined = A::IS_STRICT && is_err;
-    decline_if(cx, is_declined);
+    decline_if(cx, is_err);
 
     let mut reply = Bytes::new();
     let mut receipt = match handled {
@@ -291,7 +290,7 @@ fn run_turn<A: Durable>(
         Ok(Err(why)) => Err(CallError::BadMessage(why)),
         Err(panic) => Err(CallError::BadMessage(panic.to_string())),
     };
-    if is_declined && matches!(receipt, Ok(Receipt::Row(_) | Receipt::Mark(..))) {
+    if is_err && matches!(receipt, Ok(Receipt::Row(_) | Receipt::Mark(..))) {
         // Nobody gets the reply to a durable send, so the message must stay stored.
         receipt = Err(CallError::BadMessage("the handler has returned an error".to_owned()));
     }

@@ -62,9 +62,9 @@ pub(super) struct Due {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
     End(Occurrence),
-    /// The [memo](super::reminder_replies) with this key.
+    /// The key of a [memo](super::memos). Only a worker of 0.1.8 asks for one, and is refused.
     Memo(Vec<u8>),
-    /// A retry runs the handler again.
+    /// A retry runs the handler again. Only a worker of 0.1.8 sends this.
     None,
 }
 

@@ -84,6 +84,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::CannotHoldReplies
         | TableError::NoReplica
         | TableError::OtherStore
+        | TableError::UntrackedRead
         | TableError::Closed => Vec::new(),
     }
 }
@@ -142,6 +143,7 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("OtherStore", _) => TableError::OtherStore,
         ("WrongStore", &[why, ..]) => TableError::WrongStore(why.into()),
         ("NoTables", &[why, ..]) => TableError::NoTables(why.into()),
+        ("UntrackedRead", _) => TableError::UntrackedRead,
         ("Closed", _) => TableError::Closed,
         ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
         _ => return None,

@@ -78,14 +78,6 @@ impl Client {
         self.reads.is_current()
     }
 
-    pub(super) const fn fresh_as_of(&self) -> Option<Duration> {
-        self.reads.fresh_as_of()
-    }
-
-    pub(super) fn has_answered_read(&self) -> bool {
-        self.reads.has_answer()
-    }
-
     pub(super) const fn is_leaving(&self) -> bool {
         self.is_leaving
     }

@@ -37,24 +37,14 @@ pub(super) struct Reads {
     asked: Option<(Duration, u64, Option<u64>)>,
     /// When the last question was sent that has renewed the session.
     renewed: Option<(u64, Duration)>,
-    /// When the last question was sent that this copy has served.
-    fresh_as_of: Option<Duration>,
+    /// Whether this copy has served a question.
+    is_current: bool,
 }
 
 impl Reads {
     /// Whether this copy has once had all that was acknowledged.
     pub(super) const fn is_current(&self) -> bool {
-        self.fresh_as_of.is_some()
-    }
-
-    /// The latest time before which this copy is known to have all that was acknowledged.
-    pub(super) const fn fresh_as_of(&self) -> Option<Duration> {
-        self.fresh_as_of
-    }
-
-    /// Whether the leader has answered a question with an entry that this copy has not applied yet.
-    pub(super) fn has_answer(&self) -> bool {
-        self.questions.iter().any(|question| question.index.is_some())
+        self.is_current
     }
 
     /// When this session was last renewed.
@@ -82,7 +72,7 @@ impl Reads {
     pub(super) fn reset(&mut self) {
         self.asked = None;
         self.renewed = None;
-        self.fresh_as_of = None;
+        self.is_current = false;
         self.questions.clear();
     }
 
@@ -98,7 +88,7 @@ impl Reads {
             self.questions.iter().rposition(|it| it.index.is_some_and(|index| index <= applied))?;
         let question = self.questions.drain(..=at).next_back()?;
         self.renewed = question.session.map(|session| (session, question.sent)).or(self.renewed);
-        self.fresh_as_of = Some(question.sent);
+        self.is_current = true;
         self.take(|ticket, _| ticket <= question.ticket)
     }
 

@@ -22,7 +22,6 @@ use starlings_replication::Holding;
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
-use super::catch_up::CatchUp;
 use super::client::{Applied, Client};
 use super::departure::Departure;
 use super::fragments::Fragments;
@@ -82,7 +81,6 @@ pub struct State {
     peer_met_at: Duration,
     /// When a member of its group last disconnected.
     member_lost_at: Option<Duration>,
-    catch_up: CatchUp,
     may_bootstrap: bool,
     /// Whether it has created a group since that was last asked.
     has_bootstrapped: bool,
@@ -132,7 +130,6 @@ impl State {
             reported_voters: Vec::new(),
             peer_met_at: now,
             member_lost_at: None,
-            catch_up: CatchUp::new(now),
             may_bootstrap: true,
             has_bootstrapped: false,
             client: Client::new(list.is_empty(), random.fork()),
@@ -211,19 +208,6 @@ impl State {
     /// Keeps this node from creating an empty group.
     pub const fn forbid_bootstrap(&mut self) {
         self.may_bootstrap = false;
-    }
-
-    /// For how long this node has had no sign that it is catching up after an outage. A replica that merely lags behind a
-    /// busy leader has no such signs.
-    pub(crate) fn silence(&self, now: Duration) -> Duration {
-        if self.is_making_progress() { Duration::ZERO } else { self.catch_up.silence(now) }
-    }
-
-    /// Whether it is catching up, and waits only for its own disk or for entries that the leader has confirmed.
-    fn is_making_progress(&self) -> bool {
-        self.catch_up.is_running(self.client.fresh_as_of())
-            && self.leader().is_some()
-            && (self.is_saving() || self.client.has_answered_read())
     }
 
     /// Whether this node has created an empty group since the last call.
@@ -379,9 +363,6 @@ impl State {
 
     /// Applies what is committed, answers callers, and hands their requests to the leader. `true`: that has led to more.
     fn advance(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) -> bool {
-        if self.is_making_progress() {
-            self.catch_up.on_progress(now);
-        }
         if let Some(raft) = &mut self.raft {
             if self.file.is_none() {
                 raft.replica.mark_saved_without_file();
@@ -475,15 +456,11 @@ impl Machine for State {
             Input::Up { home, .. } => {
                 self.membership.on_up(home.instance().clone());
                 self.last_hello.next_at = now;
-                self.catch_up.on_connected(now);
             }
             Input::Down(peer) => {
                 self.fragments.on_down(peer);
                 if self.membership.survivors().any(|(node, ..)| *node == peer.node) {
                     self.member_lost_at = Some(now);
-                }
-                if self.leader().is_some_and(|leader| is_of(leader, &peer.node)) {
-                    self.catch_up.on_leader_lost();
                 }
                 if let Some((raft, hello)) = self.raft.as_mut().zip(self.membership.on_down(peer)) {
                     raft.on_member(now, hello.standing.id, None);

@@ -1,12 +1,10 @@
-//! What reminders need of saved state: commits that only the owner can make, and actor types that only answer as owners.
+//! What reminders need of saved state: commits that only the owner can make.
 
-use std::any::TypeId;
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::{Actor, Cx, Node};
+use parking_lot::Mutex;
+use starlings_runtime::{Actor, Cx};
 use tokio::time::Instant;
 
 use super::input_gate::{Owner, Role};
@@ -20,20 +18,11 @@ use crate::transaction::Tx;
 #[derive(Clone)]
 pub struct OwnerFence(Arc<Instance>);
 
-/// The actor types whose instances wait for a confirmation of their ownership by default.
-#[derive(Default)]
-struct ConfirmedTypes(RwLock<OrdSet<TypeId>>);
-
 impl OwnerFence {
     /// Returns `None` if the instance has not used saved state.
     #[must_use]
     pub fn of<A: Actor>(cx: &Cx<A>) -> Option<Self> {
         cx.gate().map(Self)
-    }
-
-    /// Makes the later instances of this type on this node behave as if they had called `max_staleness` with its default time.
-    pub fn require_confirmation<A: Actor>(node: &Node) {
-        node.extension(ConfirmedTypes::default).0.write().insert(TypeId::of::<A>());
     }
 
     /// Commits a change together with what the actor has saved since it last yielded, unless another instance has taken the state
@@ -67,7 +56,7 @@ impl OwnerFence {
     }
 
     fn has_tables_beside_state(&self) -> bool {
-        self.0.tables.database().is_some() && self.0.tables.are_started()
+        self.0.tables.database().is_some() && self.0.tables.are_configured()
     }
 
     /// Commits a change of the tables for a state in a database. A successor changes the same rows only after its takeover. So the
@@ -100,11 +89,6 @@ impl OwnerFence {
             Owner::Other => Err(TableError::Replaced),
         }
     }
-}
-
-pub(super) fn requires_confirmation(node: &Node, actor: TypeId) -> bool {
-    let types = node.find_extension::<ConfirmedTypes>();
-    types.is_some_and(|types| types.0.read().contains(&actor))
 }
 
 impl fmt::Debug for OwnerFence {

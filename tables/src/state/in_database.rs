@@ -13,7 +13,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use super::input_gate::Owner;
 use super::record::{Answer, Body, Decode, Record};
@@ -192,9 +191,5 @@ impl Record for InDatabase {
             let change = if is_blank { StateChange::Remove } else { StateChange::RemoveIfEmpty };
             self.write(&mut self.database.begin(), change, Detached::default()).await
         })
-    }
-
-    fn silence(&self) -> Duration {
-        self.database.silence()
     }
 }

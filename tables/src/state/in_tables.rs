@@ -1,8 +1,6 @@
 //! An actor's [`Record`] in the tables: a row for the state, and a row for the pid of its owner. The id of the owner's latest
 //! commit with rows follows the pid.
 
-use std::time::Duration;
-
 use starlings_runtime::AnyPid;
 use starlings_runtime::service::encode_kept;
 
@@ -175,11 +173,5 @@ impl Record for InTables {
             };
             self.run(&mut body).await
         })
-    }
-
-    fn silence(&self) -> Duration {
-        let driver = self.tables.driver();
-        let now = driver.now();
-        driver.read(|state| state.silence(now))
     }
 }

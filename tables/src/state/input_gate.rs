@@ -10,11 +10,7 @@ use std::time::Duration;
 
 /// How long a confirmation lets messages pass, unless `max_staleness` is set. 2 s: a busy actor checks about as seldom as
 /// its node renews its lease.
-pub(super) const STALENESS_DEFAULT: Duration = Duration::from_secs(2);
-
-/// How long messages wait for a check while the store is silent, unless `max_staleness` is set. 250 ms: a round trip
-/// between continents.
-pub(super) const CHECK_WAIT_MAX: Duration = Duration::from_millis(250);
+const STALENESS_DEFAULT: Duration = Duration::from_secs(2);
 
 /// Whom the owner row names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +45,6 @@ enum Check {
     #[default]
     Idle,
     Running {
-        since: Duration,
         /// Whether the message that has started it is still the next one.
         is_awaited: bool,
     },
@@ -78,8 +73,8 @@ impl Ownership {
         matches!(self.check, Check::Running { .. })
     }
 
-    /// Decides about the next message. `silence` returns for how long the replica has not been catching up.
-    pub(super) fn decide(&mut self, now: Duration, silence: impl FnOnce() -> Duration) -> Decision {
+    /// Decides about the next message.
+    pub(super) fn decide(&mut self, now: Duration) -> Decision {
         match self.role {
             Role::Unclaimed => return Decision::Begin,
             Role::Replaced => return Decision::Exit,
@@ -89,30 +84,14 @@ impl Ownership {
         let is_confirmed = age < self.max_staleness.unwrap_or(STALENESS_DEFAULT);
         match self.check {
             Check::Idle if !is_confirmed => {
-                self.check = Check::Running { since: now, is_awaited: true };
+                self.check = Check::Running { is_awaited: true };
                 return Decision::StartCheck;
             }
-            Check::Running { .. } if !is_confirmed && !self.wait_left(now, silence).is_zero() => {
-                return Decision::Wait;
-            }
-            Check::Running { since, .. } => {
-                self.check = Check::Running { since, is_awaited: false };
-            }
+            Check::Running { .. } if !is_confirmed => return Decision::Wait,
+            Check::Running { .. } => self.check = Check::Running { is_awaited: false },
             Check::Idle | Check::Passed => self.check = Check::Idle,
         }
         Decision::Begin
-    }
-
-    /// How much longer messages wait for the running check. After an outage they wait again, for as long as the replica is
-    /// catching up.
-    pub(super) fn wait_left(&self, now: Duration, silence: impl FnOnce() -> Duration) -> Duration {
-        match self.check {
-            Check::Running { .. } if self.max_staleness.is_some() => Duration::MAX,
-            Check::Running { since, .. } => {
-                CHECK_WAIT_MAX.saturating_sub(now.saturating_sub(since).min(silence()))
-            }
-            Check::Idle | Check::Passed => Duration::ZERO,
-        }
     }
 
     /// The owner row was read from a replica that has all the writes of this instance. Such a replica may lag, so it can
@@ -127,7 +106,7 @@ impl Ownership {
     pub(super) fn on_checked(&mut self, sent_at: Duration, owner: Owner) {
         self.on_seen(owner);
         self.on_confirmed(sent_at);
-        let is_awaited = matches!(self.check, Check::Running { is_awaited: true, .. });
+        let is_awaited = matches!(self.check, Check::Running { is_awaited: true });
         self.check = if is_awaited { Check::Passed } else { Check::Idle };
     }
 

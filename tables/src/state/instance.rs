@@ -16,10 +16,9 @@ use tokio::sync::Notify;
 
 use super::commit::StateWrite;
 use super::custody::{Custody, SavedType};
-use super::fence::requires_confirmation;
 use super::in_database::InDatabase;
 use super::in_tables::{InTables, row_key};
-use super::input_gate::{Ownership, STALENESS_DEFAULT};
+use super::input_gate::Ownership;
 use super::output_gate::Output;
 use super::record::Record;
 use super::writer::{Writer, is_outage};
@@ -57,7 +56,6 @@ pub(crate) struct Traits {
     pub(crate) is_durable: bool,
     /// Whether its node is one of the hosts among which it moves.
     is_on_a_host: bool,
-    requires_confirmation: bool,
 }
 
 #[derive(Default)]
@@ -171,7 +169,6 @@ impl Instance {
             will_be_restarted: cx.will_be_restarted(),
             is_durable: A::IS_DURABLE,
             is_on_a_host: cx.will_be_restarted() && !cx.has_remote_parent(),
-            requires_confirmation: requires_confirmation(cx.node(), TypeId::of::<A>()),
         };
         cx.set_gate(Self::new(cx.node(), cx.pid().any(), cx.lasting_name(), traits)?);
         cx.gate().ok_or(TableError::NoSuccessor)
@@ -207,11 +204,6 @@ impl Instance {
             None
         };
 
-        let mut state = State::default();
-        if traits.requires_confirmation || traits.is_durable {
-            state.ownership.set_max_staleness(STALENESS_DEFAULT);
-        }
-
         Ok(Arc::new(Self {
             tables,
             pid: pid.clone(),
@@ -219,7 +211,7 @@ impl Instance {
             record,
             custody,
             traits,
-            state: Mutex::new(state),
+            state: Mutex::default(),
             changed: Notify::new(),
             write_lock: tokio::sync::Mutex::default(),
         }))

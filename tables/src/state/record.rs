@@ -1,7 +1,5 @@
 //! The record of one actor in its store: a state, and the instance that owns it. The tables and databases implement it.
 
-use std::time::Duration;
-
 use starlings_runtime::BoxFuture;
 use starlings_runtime::service::Form;
 
@@ -54,7 +52,4 @@ pub(crate) trait Record: Send + Sync {
 
     /// Gives up the ownership if there is no state.
     fn remove_if_empty(&self) -> Answer<'_, ()>;
-
-    /// For how long this node has had no sign that the store is coming back from an outage.
-    fn silence(&self) -> Duration;
 }

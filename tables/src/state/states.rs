@@ -234,7 +234,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
             && self.tables.database().is_none()
             && self.tables.driver().read(|state| state.list().is_empty())
         {
-            let why = "this node was built without a list of voters, so its tables do not contain the state that other nodes save: call `.tables([..])` on all node builders with the same list, or set STARLINGS_VOTERS for the runner";
+            let why = "this node was built without a list of voters, so its tables do not contain the state that other nodes save: pass the same `TablesConfig::voters` to `tables` on all node builders, or set STARLINGS_VOTERS for the runner";
             return Err(TableError::BadList(why.to_owned()));
         }
         match self.kind.as_deref() {

@@ -20,7 +20,7 @@ impl Instance {
     pub(crate) async fn take_over<T: DeserializeOwned + Send>(
         &self,
     ) -> Result<Option<T>, TableError> {
-        let why = "it has the outbox of a durable actor, so the actor must keep `durable = true`";
+        let why = "it has the outbox of a durable actor, so the actor must keep `durable = Strict`";
         let decode = |bytes: &[u8], form| match has_ledger(form) {
             true => Err(why.to_owned()),
             false => fields::open(self.tables.node(), bytes, form).map(|opened| opened.value),

@@ -11,6 +11,7 @@ use crate::proto::keys::{TableKey, ToKey, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::wire::Command;
 use crate::table::catalog::Description;
+use crate::transaction::untracked::check_outside_transaction;
 use crate::transaction::{Contested, Strategy, Tx, check_sizes};
 
 /// A value, and the version of its row.
@@ -47,6 +48,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     where
         K: Borrow<Q>,
     {
+        check_outside_transaction()?;
         let key = bytes_of(key);
         self.raw.tables.catch_up().await?;
         let view = self.raw.tables.view_of_key(self.name(), &key).await?;

@@ -25,6 +25,7 @@ use crate::table::catalog::{
     CATALOG, Description, IndexDescription, check_keys, check_name, index_table,
 };
 use crate::table::{Table, Untyped};
+use crate::transaction::untracked::check_outside_transaction;
 use crate::transaction::{Encoded, KEY_BYTES_MAX, Place, Tx};
 
 /// Rows that one transaction adds to an index that is being built, or removes from one. A concurrent write to any of
@@ -249,6 +250,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         impl DoubleEndedIterator<Item = Result<(K, V), TableError>> + use<I, K, V>,
         TableError,
     > {
+        check_outside_transaction()?;
         let view = self.table.raw.tables.view()?;
         let table = self.table.clone();
         self.check_built(view.rows.get(CATALOG, table.name().as_bytes()))?;

@@ -20,6 +20,7 @@ use crate::proto::keys::{Span, TableKey};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, TableSnapshot, Untyped};
+use crate::transaction::untracked::check_outside_transaction;
 use changes::Streams;
 pub use changes::{TableChange, TableChanges, TableChangesError};
 
@@ -103,6 +104,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         keys: impl RangeBounds<K>,
         pid: &impl AsRef<AnyPid>,
     ) -> Result<(TableWatch, TableSnapshot<K, V>), TableError> {
+        check_outside_transaction()?;
         let tables = &self.raw.tables;
         let span = Span::of(&keys);
         let node = tables.node();

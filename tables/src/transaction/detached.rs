@@ -1,6 +1,7 @@
 //! The transactions of an actor whose state is in a database. They only collect changes, and cannot use the tables.
 
 use super::Tx;
+use super::untracked::RunningClosure;
 use crate::error::{TableError, counted};
 use crate::proto::wire::Group;
 use crate::service::Tables;
@@ -27,7 +28,9 @@ impl Tables {
         let source = no_rows();
         let mut tx = Tx::new(self, &source);
         tx.detached = Some(Detached::default());
+        let running = RunningClosure::begin();
         let outcome = body(&mut tx);
+        running.finish()?;
         if !tx.missed.is_empty() || tx.has_writes() {
             return Err(TableError::OtherStore);
         }

@@ -21,6 +21,7 @@ use self::validation::SnapshotReads;
 use super::Tx;
 use super::contention::Contention;
 use super::row_queue::{Contested, FirstInQueue};
+use super::untracked::RunningClosure;
 use crate::error::TableError;
 use crate::lock::{Holder, Token};
 use crate::service::Tables;
@@ -37,6 +38,9 @@ impl Tables {
     /// If another write conflicts with it, the closure runs again. It must therefore have no side effects other than its
     /// writes, and must not block. Transactions that conflict on a row are queued, to prevent starvation. A transaction that
     /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
+    ///
+    /// The closure must read through `tx`. A read such as [`Table::get`](crate::Table::get) fails there with `UntrackedRead`, and so does the
+    /// transaction. A snapshot that was taken earlier can be read, but is not checked for conflicts.
     ///
     /// Only the first 10,000 reads are tracked one by one. A later read conflicts with every write to its table, so scan large
     /// tables in a snapshot instead. A transaction that only reads needs a quorum too.
@@ -215,7 +219,9 @@ impl<'a> RetryState<'a> {
         body: &mut dyn FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<ClosureCall<T>, TableError> {
         let mut tx = Tx::new(self.tables, &snapshot);
+        let running = RunningClosure::begin();
         let result = body(&mut tx);
+        running.finish()?;
 
         // The result means nothing if the closure could not read all its rows.
         if !tx.missed.is_empty() {

@@ -27,7 +27,6 @@ pub(super) struct Attempt {
     pub(super) delivery: Delivery,
     /// It is 0 unless the reminder is periodic.
     pub(super) period: Micros,
-    pub(super) may_end: bool,
 }
 
 /// The job of the next occurrence. It travels to the actor's node, so fields may only be added at the end.
@@ -44,19 +43,11 @@ impl DueReminder for Attempt {
         ReminderId { name: self.delivery.reminder.name.clone(), job: self.job.id().to_bytes() }
     }
 
-    fn occurrence_id(&self) -> String {
-        format!("{}/{}", self.job.id(), self.delivery.reminder.due)
-    }
-
-    fn may_end(&self) -> bool {
-        self.may_end
-    }
-
-    fn is_over(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async {
-            let status = store_of(&self.node).queue(Reminders::QUEUE).job(self.job.id()).await;
-            status.is_ok_and(|status| status.is_none_or(|status| status.runs >= self.job.run()))
-        })
+    fn retried_occurrence(&self) -> Option<String> {
+        if self.job.attempt() == 1 {
+            return None;
+        }
+        Some(format!("{}/{}", self.job.id(), self.delivery.reminder.due))
     }
 
     fn read(&self) -> BoxFuture<'_, Result<Option<Occurrence>, TableError>> {
@@ -68,7 +59,7 @@ impl DueReminder for Attempt {
                     && matches!(status.phase, Phase::Running { decision: None, .. })
             };
             let Some(status) = status.filter(is_current) else { return Ok(None) };
-            self.job.shared.state.lock().outlasts_cancellation = self.may_end;
+            self.job.shared.state.lock().outlasts_cancellation = true;
 
             let successor =
                 if self.period == 0 { None } else { Some(encode(&self.successor(status)).into()) };

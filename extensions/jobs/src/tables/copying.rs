@@ -70,7 +70,7 @@ pub(crate) async fn check_queue_moved(
     }
     let tables = Tables::of(node);
     tables.check_copy().await?;
-    if queue != Reminders::QUEUE || !tables.are_started() {
+    if queue != Reminders::QUEUE || !tables.are_configured() {
         return Ok(());
     }
     let rows = QueueRows::new(queue);

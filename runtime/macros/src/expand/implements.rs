@@ -145,8 +145,7 @@ fn answers(actor: &Actor) -> TokenStream {
         let are_plain = quote!(<#ty as #rt::interfaces::Handles<dyn #path>>::ARE_PLAIN);
         quote_spanned!(path.span()=> ::core::assert!(#are_plain, #help);)
     });
-    let (durable, is_strict, reply) =
-        (actor.options.durable(), actor.options.is_strict, durable::reply());
+    let (durable, reply) = (actor.options.durable(), durable::reply());
     quote! {
         const _: () = { #(#checks)* };
 
@@ -162,7 +161,7 @@ fn answers(actor: &Actor) -> TokenStream {
             ) {
                 let __starlings_turn = #rt::service::HoldingEffects::begin();
                 let __starlings_value = __starlings_handler(self, #cx);
-                #durable::generated::decline_if(#cx, #is_strict && __starlings_is_error(&__starlings_value));
+                #durable::generated::decline_if(#cx, __starlings_is_error(&__starlings_value));
                 let __starlings_receipt = #durable::generated::Receipt::Call;
                 let __starlings_value =
                     #durable::generated::end_turn(__starlings_turn, self, #cx, __starlings_may_change, __starlings_receipt)

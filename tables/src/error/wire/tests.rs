@@ -66,6 +66,7 @@ fn examples() -> Vec<TableError> {
         TableError::Overflow(text()),
         TableError::WrongStore(text()),
         TableError::NoTables(text()),
+        TableError::UntrackedRead,
         TableError::Backup { path: "/backup".into(), why: text() },
         TableError::Unrecognized(text()),
     ];

@@ -135,7 +135,6 @@ impl State {
                 if let Some(guest) = self.guest.as_mut().filter(is_news) {
                     guest.index = report.index;
                     guest.report = Some(report);
-                    self.note_sender(now, route.from);
                 }
             }
         }

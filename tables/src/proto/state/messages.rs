@@ -61,8 +61,7 @@ impl State {
     ) {
         if let Some(file) = self.file.as_mut().filter(|file| file.is_paused()) {
             file.hold(Incoming { from: from.clone(), route, body });
-            // A slow save must not look like a silent leader.
-            return self.note_sender(now, route.from);
+            return;
         }
         if !self.accepts(from, route) {
             return;
@@ -74,7 +73,6 @@ impl State {
         let group = if is_for_client { self.client_group() } else { self.group() };
         if group == Some(route.group) {
             self.deliver(now, route.from, body, outgoing);
-            self.note_sender(now, route.from);
         }
     }
 
@@ -84,12 +82,6 @@ impl State {
             && route.to == self.id
             && route.from != self.id
             && self.membership.admits(from, route.from, route.saves)
-    }
-
-    pub(super) fn note_sender(&mut self, now: Duration, from: MemberId) {
-        if self.leader() == Some(from) {
-            self.catch_up.on_leader_heard(now, self.client.fresh_as_of());
-        }
     }
 
     pub(super) fn deliver(

@@ -4,10 +4,6 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-const fn silent() -> Duration {
-    Duration::MAX
-}
-
 fn owner(max_staleness: Option<Duration>) -> Ownership {
     let mut ownership = Ownership { max_staleness, ..Ownership::default() };
     ownership.on_taken_over(Duration::ZERO);
@@ -15,28 +11,18 @@ fn owner(max_staleness: Option<Duration>) -> Ownership {
 }
 
 #[test]
-fn an_outage_delays_messages_once() {
+fn by_default_messages_wait_for_a_check_once_the_confirmation_is_two_seconds_old() {
     let mut ownership = owner(None);
-    assert_eq!(ownership.decide(ms(1999), silent), Decision::Begin);
-    assert_eq!(ownership.decide(ms(2000), silent), Decision::StartCheck);
-    assert_eq!(ownership.decide(ms(2249), silent), Decision::Wait);
-    assert_eq!(ownership.decide(ms(2250), silent), Decision::Begin);
-    assert_eq!(ownership.decide(ms(9000), silent), Decision::Begin);
+    assert_eq!(ownership.decide(ms(1999)), Decision::Begin);
+    assert_eq!(ownership.decide(ms(2000)), Decision::StartCheck);
+    assert_eq!(ownership.decide(ms(9000)), Decision::Wait);
     ownership.on_checked(ms(7000), Owner::This);
+    assert_eq!(ownership.decide(ms(9001)), Decision::Begin, "this message has started the check");
     assert_eq!(
-        ownership.decide(ms(9001), silent),
+        ownership.decide(ms(9001)),
         Decision::StartCheck,
         "a check's age counts from its request"
     );
-}
-
-#[test]
-fn messages_wait_again_while_the_store_is_heard() {
-    let mut ownership = owner(None);
-    assert_eq!(ownership.decide(ms(2000), silent), Decision::StartCheck);
-    assert_eq!(ownership.decide(ms(8000), silent), Decision::Begin);
-    assert_eq!(ownership.decide(ms(9000), || ms(249)), Decision::Wait);
-    assert_eq!(ownership.decide(ms(9001), || ms(250)), Decision::Begin);
 }
 
 /// A step in a model of one instance, a store, and a rival that takes over the state.
@@ -73,7 +59,7 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
             Step::Ask => {
                 let is_late = *is_too_late
                     .get_or_insert_with(|| taken_at.is_some_and(|at| at + bound <= now));
-                if ownership.decide(now, silent) == Decision::Begin {
+                if ownership.decide(now) == Decision::Begin {
                     assert!(!is_late, "{bound:?}: {:?}", schedule.collect::<Vec<_>>());
                     is_too_late = None;
                     has_begun = true;

@@ -28,6 +28,7 @@ use crate::proto::row::Row;
 use crate::proto::tree::{Item as _, Tree};
 use crate::proto::wire::Group;
 use crate::table::{Table, TableSnapshot};
+use crate::transaction::untracked::check_outside_transaction;
 
 /// A row that was put or removed: an item of [`TableChanges`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,6 +126,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
         &self,
         keys: impl RangeBounds<K>,
     ) -> Result<(TableSnapshot<K, V>, TableChanges<K, V>), TableError> {
+        check_outside_transaction()?;
         let tables = &self.raw.tables;
         // The stream is added first, so that it misses neither a later view nor the end of the node.
         let streams = tables.node().extension(Streams::default);
