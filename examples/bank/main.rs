@@ -35,7 +35,8 @@ async fn main() -> Outcome {
 
 async fn run(seconds: usize, folder: &Path) -> Outcome {
     // The auditor is not in the list of voters, so it holds a replica but does not vote.
-    let auditor = branch::builder("auditor@localhost").tables(VOTERS).start().await?;
+    let tables = TablesConfig::voters(VOTERS).in_memory();
+    let auditor = branch::builder("auditor@localhost").tables(tables).start().await?;
     let seed = format!("{}={}", auditor.name(), auditor.address().ok_or("node not listening")?);
     let start = async |number, others: &VecDeque<Branch>| {
         let peers = others.iter().map(|other| &*other.seed).chain([&*seed]);

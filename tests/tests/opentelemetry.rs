@@ -168,7 +168,7 @@ async fn handlers_and_jobs_continue_the_traces_of_opentelemetry() -> Fallible {
 
     let builder = |name| {
         let builder = Node::builder(name).cookie("the test of traces").listen("127.0.0.1:0");
-        builder.port_mapper(None).tables(TablesConfig::voters(["back@localhost"]))
+        builder.port_mapper(None).tables(TablesConfig::voters(["back@localhost"]).in_memory())
     };
     // The loops that begin within this span must not pass it on.
     let start = || info_span!("start");

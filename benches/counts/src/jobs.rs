@@ -4,7 +4,7 @@ use starlings::prelude::*;
 use starlings_jobs::prelude::*;
 use tokio::sync::Notify;
 
-use crate::{Outcome, count, node};
+use crate::{Outcome, count};
 
 static HAS_RUN: Notify = Notify::const_new();
 
@@ -15,7 +15,11 @@ async fn signal(_job: Job) {
 
 /// An empty job is added to an idle queue, and runs.
 pub(crate) async fn job() -> Outcome {
-    let node = node().await?;
+    let tables = TablesConfig::alone().in_memory();
+    let node = Node::builder("counts@localhost")
+        .tables(tables)
+        .start()
+        .await?;
     let worker = Worker::of("jobs").job(signal).slots(8).into_child();
     Supervisor::one_for_one()
         .child(Queue::new("jobs").into_child())

@@ -33,7 +33,8 @@ fn outside(name: &str) -> NodeBuilder {
 }
 
 async fn run_queue(url: String) -> Result<(), Failure> {
-    let node = Node::builder("shop@localhost").start().await?;
+    let tables = TablesConfig::alone().in_memory();
+    let node = Node::builder("shop@localhost").tables(tables).start().await?;
     let outer = outside(GATEWAY).listen(url).start().await?;
     println!("{} waits for workers", outer.address().unwrap_or_default());
     let gateway = Gateway::on(outer.clone()).queues(["video"]).into_child();

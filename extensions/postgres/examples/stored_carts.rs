@@ -40,9 +40,8 @@ impl Cart {
 async fn builder(name: &str, url: Option<&str>) -> Outcome<NodeBuilder> {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
     let Some(url) = url else {
-        return Ok(builder
-            .tables(["a@localhost", "b@localhost", "c@localhost"])
-            .discover("machine:"));
+        let voters = TablesConfig::voters(["a@localhost", "b@localhost", "c@localhost"]);
+        return Ok(builder.tables(voters.in_memory()).discover("machine:"));
     };
     let pg = Postgres::new(url)?;
     pg.migrate().await?;

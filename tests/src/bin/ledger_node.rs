@@ -78,7 +78,7 @@ struct Deposit {
     index: usize,
 }
 
-#[actor(name = "test.account", durable = true, idempotency_secs = 3600)]
+#[actor(name = "test.account", durable = Strict, idempotency_secs = 3600)]
 impl Account {
     /// Returns whether this is the first run for the number.
     #[call]

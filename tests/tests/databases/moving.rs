@@ -169,7 +169,8 @@ fn a_kind_with_a_state_in_the_database_needs_no_quorum_of_the_tables() {
             let database = world.database();
             let startup = async move |mut builder: NodeBuilder| {
                 if !voters.is_empty() {
-                    builder = builder.tables(TablesConfig::voters(voters.iter().copied()));
+                    builder =
+                        builder.tables(TablesConfig::voters(voters.iter().copied()).in_memory());
                 }
                 serve(builder.store(database.clone())).await
             };

@@ -55,8 +55,10 @@ async fn nodes_find_each_other_and_notice_one_that_uses_another_database() -> Fa
 async fn states_are_copied_from_the_tables_and_outlast_a_dump_after_which_tokens_still_rise()
 -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
-    let (old, new) =
-        (Node::builder("old@test").start().await?, node_with("new@test", server.store()).await);
+    let (old, new) = (
+        Node::builder("old@test").tables(TablesConfig::alone().in_memory()).start().await?,
+        node_with("new@test", server.store()).await,
+    );
     serve_tallies(&old).await;
     serve_tallies(&new).await;
     for number in 0..300 {
@@ -85,7 +87,8 @@ async fn states_are_copied_from_the_tables_and_outlast_a_dump_after_which_tokens
 async fn a_voter_without_the_store_of_its_peer_is_not_ready_once_it_uses_saved_state() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let with_store = listening("a@test").store(server.store()).start().await?;
-    let voter = listening("b@test").tables(["b@test"]).start().await?;
+    let voter =
+        listening("b@test").tables(TablesConfig::voters(["b@test"]).in_memory()).start().await?;
     voter.connect(with_store.name(), with_store.address().as_deref()).await?;
     until(DEADLINE, async || cell(&with_store, "store", "is_up").await == Some(true.into()))
         .await?;
@@ -102,7 +105,8 @@ async fn a_voter_without_the_store_of_its_peer_is_not_ready_once_it_uses_saved_s
     let front = listening("front@test").start().await?;
     voter.connect(front.name(), front.address().as_deref()).await?;
     assert!(voter.tables().check_ready().is_err());
-    let other = listening("c@test").tables(["b@test"]).start().await?;
+    let other =
+        listening("c@test").tables(TablesConfig::voters(["b@test"]).in_memory()).start().await?;
     voter.connect(other.name(), other.address().as_deref()).await?;
     until(DEADLINE, async || voter.tables().check_ready().is_ok()).await?;
     other.shutdown().await;

@@ -108,7 +108,8 @@ async fn a_holder_that_is_paused_in_its_transaction_delays_its_successor_only_fo
 async fn a_reminder_outlasts_its_node_and_no_transaction_spans_two_stores() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let start = async |name| {
-        let node = node_with_jobs(name, &server.store()).await;
+        let builder = Node::builder(name).store(server.store()).jobs_in(server.store());
+        let node = builder.tables(TablesConfig::alone().in_memory()).start().await.unwrap();
         serve_reminders(&node).await;
         serve_tallies(&node).await;
         node

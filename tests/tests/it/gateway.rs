@@ -38,7 +38,7 @@ fn outside(name: &str) -> NodeBuilder {
 
 /// Starts a node with the queue and a gateway, and a remote node with this many workers.
 async fn start(workers: u32) -> Fallible<Site> {
-    let inner = Node::builder("shop@h1").start().await?;
+    let inner = Node::builder("shop@h1").tables(TablesConfig::alone().in_memory()).start().await?;
     let outer = outside("gate@h1").listen("ws://127.0.0.1:0/jobs").start().await?;
     supervise(&inner, Queue::new(QUEUE).into_child()).await;
     supervise(&inner, Gateway::on(outer.clone()).queues([QUEUE]).into_child()).await;

@@ -314,8 +314,12 @@ fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_
             let node = Node::builder(&format!("{name}@h"))
                 .cookie(starlings_fixtures::COOKIE)
                 .listen(format!("memory:{name}"));
-            let node =
-                node.pipe(network.pipe(name)).tables(["a@h", "b@h", "c@h"]).start().await.unwrap();
+            let node = node
+                .pipe(network.pipe(name))
+                .tables(TablesConfig::voters(["a@h", "b@h", "c@h"]).in_memory())
+                .start()
+                .await
+                .unwrap();
             node.connect_to("a@h").at("memory:a").await.ok();
             nodes.push(node);
         }

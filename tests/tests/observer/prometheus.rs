@@ -57,7 +57,12 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
     // No server listens there, so the store is down.
     let closed = free_address();
     let store = starlings_postgres::Postgres::new(&format!("postgres://{closed}/shop")).unwrap();
-    let node = Node::builder("a@h").store(store).start().await.unwrap();
+    let node = Node::builder("a@h")
+        .store(store)
+        .tables(TablesConfig::alone().in_memory())
+        .start()
+        .await
+        .unwrap();
     for name in
         (0..60).map(|at| format!("cache {at}")).chain(["a \"cache\"\\\n# TYPE x".to_owned()])
     {

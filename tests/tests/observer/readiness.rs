@@ -38,7 +38,11 @@ async fn a_node_is_not_ready_while_it_cannot_save_its_tables() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_without_a_quorum_is_ready() {
     let builder = Node::builder("a@h").cookie("the cookie of this test").port_mapper(None);
-    let node = builder.tables(["a@h", "b@h", "c@h"]).start().await.unwrap();
+    let node = builder
+        .tables(TablesConfig::voters(["a@h", "b@h", "c@h"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
     until(|| get(&observing.address().to_string(), "/health/ready").0, |status| *status == 200);
 }
@@ -233,15 +237,27 @@ async fn a_proxy_without_a_node_behind_it_counts_as_silence() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_gossip_a_node_works_only_after_it_has_compared_its_store_with_that_of_a_seed() {
-    let seed = pod("a@h", OLD).gossip(MembershipConfig::new([""; 0])).tables(["a@h"]);
+    let seed = pod("a@h", OLD)
+        .gossip(MembershipConfig::new([""; 0]))
+        .tables(TablesConfig::voters(["a@h"]).in_memory());
     let seed = seed.start().await.unwrap();
     until(|| seed.check_working().err(), Option::is_none);
     let gossip = || MembershipConfig::new(seed.address());
-    let other_tables = pod("b@h", OLD).gossip(gossip()).tables(["b@h"]).start().await.unwrap();
+    let other_tables = pod("b@h", OLD)
+        .gossip(gossip())
+        .tables(TablesConfig::voters(["b@h"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     until_held_back(&other_tables, NotWorkingKind::Store);
     let other_cookie = pod("c@h", NEW).gossip(gossip()).start().await.unwrap();
     until_held_back(&other_cookie, NotWorkingKind::Alone);
-    let right = pod("d@h", OLD).gossip(gossip()).tables(["a@h"]).start().await.unwrap();
+    let right = pod("d@h", OLD)
+        .gossip(gossip())
+        .tables(TablesConfig::voters(["a@h"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     until(|| right.check_working().err(), Option::is_none);
     assert!(other_tables.check_working().is_err());
 }

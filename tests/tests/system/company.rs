@@ -62,8 +62,9 @@ impl Company {
         if let Some(store) = store {
             builder = builder.store(store);
         }
-        let mut tables =
-            TablesConfig::voters((0..self.plan.voters).map(name)).replicas_max(self.plan.replicas);
+        let mut tables = TablesConfig::voters((0..self.plan.voters).map(name))
+            .replicas_max(self.plan.replicas)
+            .in_memory();
         if self.plan.has_files {
             tables = tables.stored_in("company.tables");
         }

@@ -36,7 +36,7 @@ struct Order {
     amount: i64,
 }
 
-#[actor(name = "company.account", durable = true)]
+#[actor(name = "company.account", durable = Strict)]
 impl Account {
     #[call]
     fn pay(&mut self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {

@@ -35,7 +35,8 @@ fn run(args: &[&str]) -> Value {
 async fn a_cluster_is_restored_from_the_backup_of_a_follower() {
     let folder = tempfile::tempdir().unwrap();
     let backup = folder.path().join("backup");
-    let nodes = three_voters(&MemoryNetwork::default(), |_| TablesConfig::voters(LIST)).await;
+    let nodes =
+        three_voters(&MemoryNetwork::default(), |_| TablesConfig::voters(LIST).in_memory()).await;
     let [leader, follower, other] = leader_first(nodes.into());
     let lock = leader.lock(["door"]).await.unwrap();
     let token = lock.token();
@@ -152,7 +153,8 @@ fn a_shell_without_tables_writes_no_backup() {
 async fn a_longer_command_of_the_program_does_not_hide_the_built_in_backup() {
     let folder = tempfile::tempdir().unwrap();
     let builder = Node::builder("a@localhost").listen("127.0.0.1:0").cookie(COOKIE);
-    let node = builder.tables(["a@localhost"]).start().await.unwrap();
+    let node =
+        builder.tables(TablesConfig::voters(["a@localhost"]).in_memory()).start().await.unwrap();
     let own = async |_node, _words: Vec<String>| Ok::<_, &str>("own");
     Commands::new().add("backup status", "", "its own", own).serve(&node).await.unwrap();
     let there = format!("a@localhost={}", node.address().unwrap());

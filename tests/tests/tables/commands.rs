@@ -12,6 +12,18 @@ fn voter(name: &str, others: &[&Shell]) -> Shell {
     shell
 }
 
+fn sole_voter(name: &str) -> Shell {
+    Shell::start_with(name, &["--tables", name], COOKIE)
+}
+
+#[test]
+fn a_shell_without_options_has_no_tables() {
+    let mut shell = Shell::start("a@localhost");
+    for command in ["lock x", "table get t n", "table put t n 1"] {
+        assert_eq!(shell.refused(command), "NotShared");
+    }
+}
+
 #[test]
 fn three_shells_share_tables_locks_and_strong_names() {
     let mut a = voter("a", &[]);
@@ -116,8 +128,8 @@ fn a_shell_with_a_file_finds_its_rows_after_a_kill() {
 
 #[test]
 fn what_is_wrong_is_named() {
-    let mut shell = Shell::start("a@localhost");
-    shell.ok(r#"table put t text "seven""#);
+    let mut shell = sole_voter("a@localhost");
+    shell.until(r#"table put t text "seven""#, &json!(true));
     shell.ok(&format!("table add t most {}", i64::MAX));
     for (command, kind) in [
         ("table open starlings.locks", "BadName"),
@@ -141,9 +153,10 @@ fn what_is_wrong_is_named() {
 
 #[test]
 fn reports_are_sorted_filtered_and_limited() {
-    let (mut a, mut b) = Shell::pair();
+    let (mut a, mut b) = (Shell::start("a@localhost"), sole_voter("b@localhost"));
+    a.connect(&b);
     for (table, key) in [("few", "a"), ("many", "a"), ("many", "b"), ("many", "c")] {
-        b.ok(&format!("table put {table} {key} 1"));
+        b.until(&format!("table put {table} {key} 1"), &json!(true));
     }
     let most = a.ok("report tables b@localhost sort rows limit 1");
     assert_eq!((&most["rows"][0]["table"], &most["rows"][1]), (&json!("many"), &Value::Null));

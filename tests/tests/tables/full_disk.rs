@@ -161,7 +161,7 @@ async fn a_node_without_a_file_does_not_overfill_the_voters() {
         return;
     };
     let (network, nodes) = three_voters_in(&folder).await;
-    let d = start(&network, "d", TablesConfig::voters(LIST), &nodes).await;
+    let d = start(&network, "d", TablesConfig::voters(LIST).in_memory(), &nodes).await;
     assert_fails!(Err::<(), _>(fill(&d, 0).await.1), TableError::NoQuorum(DiskFull(_)));
     until(DEADLINE, async || d.tables().drop_table("log").await.is_ok()).await.unwrap();
     until_rows_can_be_added(&d).await;

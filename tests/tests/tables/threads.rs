@@ -5,13 +5,13 @@ use starlings::prelude::*;
 use starlings::tables::WRITES_MAX;
 use starlings_fixtures::rows::add;
 use starlings_fixtures::voters::{LIST, numbers};
-use starlings_fixtures::{alone, assert_fails, memory};
+use starlings_fixtures::{alone_with_tables, assert_fails, memory};
 use tokio::task::JoinSet;
 
 // promise: table.serial
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn threads_that_add_to_one_row_lose_nothing() {
-    let (node, mut adders) = (alone().await, JoinSet::new());
+    let (node, mut adders) = (alone_with_tables().await, JoinSet::new());
     let table = numbers(&node).await;
     for (node, table) in std::iter::repeat_n((node, table.clone()), 8) {
         adders.spawn(async move {
@@ -32,7 +32,7 @@ async fn threads_that_add_to_one_row_lose_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
     let (network, mut adders) = (MemoryNetwork::default(), JoinSet::new());
-    let nodes = memory::three_voters(&network, |_| LIST.into()).await;
+    let nodes = memory::three_voters(&network, |_| TablesConfig::voters(LIST).in_memory()).await;
     for node in [nodes.clone(), nodes].concat() {
         adders.spawn(async move {
             let (table, mut sums) = (numbers(&node).await, Vec::new());
@@ -54,7 +54,7 @@ async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
 /// Method: in each run of the closure, a concurrent write changes the row that the closure has read.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_never_settles_is_given_up() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     for from in [0, WRITES_MAX as u64] {
         let keys = from..from + WRITES_MAX as u64;
@@ -95,7 +95,7 @@ async fn a_transaction_that_never_settles_is_given_up() {
 // promise: table.clear
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_has_read_a_whole_table_conflicts_with_its_removal() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     let sums: Table<u64, usize> = node.open_table("sums").await.unwrap();
     let runtime = tokio::runtime::Handle::current();
@@ -124,7 +124,7 @@ async fn a_transaction_that_has_read_a_whole_table_conflicts_with_its_removal() 
 /// Sequence: another write adds a higher key, and then a lower one, while the closure runs.
 #[tokio::test(flavor = "multi_thread")]
 async fn last_conflicts_only_with_keys_from_its_lowest_row_on() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     table.put(&5, &0).await.unwrap();
     let runtime = tokio::runtime::Handle::current();

@@ -54,7 +54,7 @@ impl ResidentCounter {
 #[derive(Default, Serialize, Deserialize)]
 pub struct DurableCounter(Tally);
 
-#[actor(name = "bench.durable_counter", durable = true)]
+#[actor(name = "bench.durable_counter", durable = Strict)]
 impl DurableCounter {
     #[call]
     fn add(&mut self) -> u64 {

@@ -128,7 +128,7 @@ pub async fn serve(name: &str, subject: Subject, contacts: &[String]) -> Fallibl
     let voters = TablesConfig::voters(HOSTS);
     let builder = match &subject {
         Subject::Matches | Subject::Checkpoints => builder(name),
-        Subject::DurableInMemory => builder(name).tables(voters),
+        Subject::DurableInMemory => builder(name).tables(voters.in_memory()),
         Subject::DurableOnFiles(folder) => {
             builder(name).tables(voters.stored_in(folder.join(name)))
         }

@@ -81,7 +81,7 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
             }
             return Ok(cluster.run(VOTERS[0], measure_remotely, ()).await??);
         }
-        let mut tables = TablesConfig::voters([VOTERS[0]]);
+        let mut tables = TablesConfig::voters([VOTERS[0]]).in_memory();
         if setup != Setup::Memory {
             tables = tables.stored_in(path.join("tables"));
         }

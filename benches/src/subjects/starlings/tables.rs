@@ -25,7 +25,10 @@ type Account = (u64, Bytes);
 /// Configures the tables of a node, if it is one of the voters.
 pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
-        true => files::configure(name, with_encoding(builder).tables(VOTERS)),
+        true => files::configure(
+            name,
+            with_encoding(builder).tables(TablesConfig::voters(VOTERS).in_memory()),
+        ),
         false => builder,
     }
 }
@@ -55,6 +58,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
 
 async fn alone(bench: Bench, count: u64) -> child::Result<f64> {
     let node = with_encoding(Node::builder("bench@localhost"))
+        .tables(TablesConfig::alone().in_memory())
         .start()
         .await?;
     let table = node.open_table::<u64, Bytes>("rows").await?;

@@ -171,7 +171,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_dispatcher_that_was_replaced_cannot_step_or_take_over_with_its_old_epoch() {
-        let node = Node::builder("a@h").without_own_threads().start().await.unwrap();
+        let node = Node::builder("a@h")
+            .without_own_threads()
+            .tables(TablesConfig::alone().in_memory())
+            .start()
+            .await
+            .unwrap();
         let store = InTables(node.clone()).queue("work");
         let take_over = async |epoch| {
             let dispatcher = AnyPid::unbound(node.instance().clone(), 1);

@@ -16,7 +16,7 @@ fn large(_job: Job, _text: String) -> Result<(), String> {
 }
 
 async fn alone() -> Fallible<Node> {
-    Ok(Node::builder("shop@localhost").start().await?)
+    Ok(Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?)
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,7 +116,7 @@ async fn reject(_job: Job, _body: String) -> Result<(), String> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real time"]
 async fn dead_jobs_make_room_for_new_ones() -> Fallible {
-    let node = Node::builder("a@h").start().await?;
+    let node = Node::builder("a@h").tables(TablesConfig::alone().in_memory()).start().await?;
     let worker = Worker::of(QUEUE).job(reject).into_child();
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())

@@ -230,7 +230,10 @@ async fn advance_until(step: Duration, holds: impl AsyncFn() -> bool) {
 
 #[tokio::test(start_paused = true)]
 async fn a_suspect_that_blocks_its_thread_is_charged_and_gives_up_its_turn() -> Fallible {
-    let (node, log) = (Node::builder("a@test").start().await?, Log::default());
+    let (node, log) = (
+        Node::builder("a@test").tables(TablesConfig::alone().in_memory()).start().await?,
+        Log::default(),
+    );
     log.install(&node);
     let lock = node.extension(RwLock::<()>::default);
     let _held = lock.write().await;

@@ -36,7 +36,7 @@ async fn start() -> Fallible<Site> {
 
 /// Like `start`, with a gateway that waits this long for running jobs.
 async fn start_with_shutdown(time: Duration) -> Fallible<Site> {
-    let inner = Node::builder("shop@h1").start().await?;
+    let inner = Node::builder("shop@h1").tables(TablesConfig::alone().in_memory()).start().await?;
     let network = MemoryNetwork::default();
     let outer = outside(&network, "gate@h1").hidden().listen("memory:gate@h1").start().await?;
     Supervisor::one_for_one()
@@ -122,7 +122,7 @@ async fn a_job_that_outlasts_its_gateway_continues_through_the_next_one() -> Fal
 
 #[tokio::test(start_paused = true)]
 async fn an_outer_node_that_workers_could_join_is_refused() -> Fallible {
-    let inner = Node::builder("shop@h1").start().await?;
+    let inner = Node::builder("shop@h1").tables(TablesConfig::alone().in_memory()).start().await?;
     let network = MemoryNetwork::default();
     let outer = outside(&network, "gate@h1").listen("memory:gate@h1").start().await?;
     let gateway = Gateway::on(outer).queues([QUEUE]).into_child();
@@ -169,7 +169,7 @@ async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
 
 #[tokio::test(start_paused = true)]
 async fn what_the_program_has_put_on_the_outer_node_stays_reachable() -> Fallible {
-    let inner = Node::builder("shop@h1").start().await?;
+    let inner = Node::builder("shop@h1").tables(TablesConfig::alone().in_memory()).start().await?;
     let network = MemoryNetwork::default();
     let outer = outside(&network, "gate@h1").hidden().spawnable::<Counter>().function(host);
     let outer = outer.listen("memory:gate@h1").start().await?;

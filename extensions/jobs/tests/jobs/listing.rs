@@ -57,7 +57,7 @@ async fn the_report_selects_jobs_and_shows_their_arguments() -> Fallible {
     for builder in
         [Node::builder("shop@localhost").positional_values(), Node::builder("shop@localhost")]
     {
-        let node = builder.start().await?;
+        let node = builder.tables(TablesConfig::alone().in_memory()).start().await?;
         serve(&node, Worker::of(QUEUE).job(work)).await?;
         node.queue(QUEUE).add(work, (7, Succeed)).after(DAY).await?;
         node.queue("mail").add(other, "\x1b[2J".repeat(9000)).await?;

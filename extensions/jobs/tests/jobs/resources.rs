@@ -19,7 +19,11 @@ async fn deliver(_job: Job, number: u32, #[local] outbox: Outbox) -> Result<(), 
 #[tokio::test(start_paused = true)]
 async fn a_job_gets_its_local_parameter_from_the_node_of_the_worker() -> Fallible {
     let (outbox, mut delivered) = mpsc::channel(1);
-    let node = Node::builder("shop@localhost").provide(Outbox(outbox)).start().await?;
+    let node = Node::builder("shop@localhost")
+        .provide(Outbox(outbox))
+        .tables(TablesConfig::alone().in_memory())
+        .start()
+        .await?;
     node.queue(QUEUE).add(deliver, 7).await?;
     let supervisor = Supervisor::one_for_one().child(Queue::new(QUEUE).into_child());
     supervisor.child(Worker::of(QUEUE).job(deliver).into_child()).start(&node).await?;
@@ -29,7 +33,8 @@ async fn a_job_gets_its_local_parameter_from_the_node_of_the_worker() -> Fallibl
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_lacks_the_resource_adds_the_job_but_starts_no_worker_for_it() -> Fallible {
-    let node = Node::builder("shop@localhost").start().await?;
+    let node =
+        Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     node.queue(QUEUE).add(deliver, 7).await?;
     let worker = Worker::of(QUEUE).job(deliver).into_child();
     let text = Supervisor::one_for_one().child(worker).start(&node).await.unwrap_err().to_string();

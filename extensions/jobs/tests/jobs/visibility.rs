@@ -31,7 +31,8 @@ async fn each_failure_is_a_problem_but_few_are_logged() -> Fallible {
     let writer = lines.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
     let _logging = log_to(subscriber);
-    let node = Node::builder("shop@localhost").start().await?;
+    let node =
+        Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     serve(&node, Worker::of(QUEUE).job(work)).await?;
     for label in 0..400 {
         node.queue(QUEUE).add(work, (label, Fail(9))).max_failures(1).await?;
@@ -44,37 +45,6 @@ async fn each_failure_is_a_problem_but_few_are_logged() -> Fallible {
     assert!(failures.len() == 2 && failures[0].contains("attempt=1}"), "{log}");
     assert!(failures[1].contains("omitted="), "{log}");
     assert_eq!(log.matches("a job is dead").count(), 2);
-    Ok(())
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Meter(u64);
-
-#[actor(name = "test.meter", durable = true)]
-impl Meter {
-    #[call]
-    fn add(&mut self, amount: u64) {
-        self.0 += amount;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_node_warns_once_of_a_durable_reminder_that_can_repeat() -> Fallible {
-    let lines = Lines::default();
-    let writer = lines.clone();
-    let _logging = log_to(tracing_subscriber::fmt().with_writer(move || writer.clone()).finish());
-    let node = Node::builder("shop@localhost").start().await?;
-
-    let call = Reminders::new().deliver(|meter: Ref<Meter>, _| meter.add(1));
-    let future = Reminders::new().deliver(|meter: Ref<Meter>, _| async move { meter.add(1).await });
-    for (reminders, count) in [(call, 0), (future.clone(), 1), (future, 1)] {
-        let tree = Supervisor::one_for_one().child(reminders.into_child()).start(&node).await?;
-        node.stop(tree.any(), ExitReason::Normal);
-        sleep(secs(30)).await;
-
-        let log = String::from_utf8(lines.0.lock().clone())?;
-        assert_eq!(log.matches("can take effect twice").count(), count, "{log}");
-    }
     Ok(())
 }
 

@@ -99,7 +99,8 @@ fn a_job_that_gives_up_during_a_shutdown_is_dead() {
 
 #[tokio::test(start_paused = true)]
 async fn a_unit_test_calls_the_function() -> Fallible {
-    let node = Node::builder("shop@localhost").start().await?;
+    let node =
+        Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     let job = Job::for_test(0);
     poll::here(job.clone(), "pending".into(), &node).await?;
     assert_eq!((job.snoozed(), job.given_up(), job.is_cancelled()), (Some(secs(100)), None, false));
@@ -122,7 +123,11 @@ impl Gate {
             begun: Arc::default(),
             noticed: Arc::default(),
         };
-        let node = Node::builder("shop@localhost").provide(gate.clone()).start().await?;
+        let node = Node::builder("shop@localhost")
+            .provide(gate.clone())
+            .tables(TablesConfig::alone().in_memory())
+            .start()
+            .await?;
         serve(&node, worker).await.map(|()| (gate, node))
     }
 

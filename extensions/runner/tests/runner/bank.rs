@@ -25,7 +25,7 @@ const KILLS: usize = if cfg!(starlings_long) { 30 } else { 3 };
 #[derive(Default, Serialize, Deserialize)]
 struct Account(i64);
 
-#[actor(name = "bank.account", durable = true)]
+#[actor(name = "bank.account", durable = Strict)]
 impl Account {
     #[call]
     fn transfer(&mut self, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {

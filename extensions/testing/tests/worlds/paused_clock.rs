@@ -18,7 +18,12 @@ async fn tables_with_a_real_file_take_writes() {
 #[tokio::test(start_paused = true)]
 async fn a_listening_node_keeps_its_lock_and_loses_its_lease_on_time() {
     let builder = Node::builder("a@test").cookie("the cookie of this test").port_mapper(None);
-    let node = builder.listen("127.0.0.1:0").tables(["a@test"]).start().await.unwrap();
+    let node = builder
+        .listen("127.0.0.1:0")
+        .tables(TablesConfig::voters(["a@test"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     let lock = node.lock(["kept"]).await.unwrap();
     let lease = node.tables().lease(["leased"], secs(5)).await.unwrap();
     timeout(secs(7), lease.lost()).await.unwrap();
@@ -37,7 +42,11 @@ fn in_memory(network: &MemoryNetwork, name: &str) -> NodeBuilder {
 #[ignore = "slow"]
 async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
     let network = MemoryNetwork::default();
-    let paused = in_memory(&network, "paused").tables(["paused@test"]).start().await.unwrap();
+    let paused = in_memory(&network, "paused")
+        .tables(TablesConfig::voters(["paused@test"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     let in_real_time = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
@@ -56,7 +65,11 @@ async fn a_node_with_tables_stays_connected_to_one_without_over_tcp() {
         let builder = Node::builder(name).cookie("the cookie of this test").port_mapper(None);
         builder.listen("127.0.0.1:0")
     };
-    let voter = builder("a@test").tables(["a@test"]).start().await.unwrap();
+    let voter = builder("a@test")
+        .tables(TablesConfig::voters(["a@test"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     let client = builder("b@test").start().await.unwrap();
     tokio::time::resume();
     voter.connect(client.name(), client.address().as_deref()).await.unwrap();
@@ -85,7 +98,11 @@ async fn messages_are_delivered_when_the_clock_is_far_ahead_of_the_heartbeats() 
 #[tokio::test(start_paused = true)]
 async fn nodes_without_own_threads_share_tables_and_notice_silence_by_the_paused_clock() {
     let network = MemoryNetwork::default();
-    let builder = |name| in_memory(&network, name).without_own_threads().tables(["a@test"]);
+    let builder = |name| {
+        in_memory(&network, name)
+            .without_own_threads()
+            .tables(TablesConfig::voters(["a@test"]).in_memory())
+    };
     let voter = builder("a").start().await.unwrap();
     let replica = builder("b").keep_connected("a@test", "memory:a").start().await.unwrap();
     replica.open_table::<u8, u8>("numbers").await.unwrap().put(&1, &1).await.unwrap();
@@ -100,7 +117,9 @@ async fn nodes_without_own_threads_share_tables_and_notice_silence_by_the_paused
 #[ignore = "slow"]
 async fn a_strong_name_outlasts_a_jump_of_the_clock_if_the_voters_have_their_own_threads() {
     let network = MemoryNetwork::default();
-    let builder = |name| in_memory(&network, name).tables(["a@test", "b@test"]);
+    let builder = |name| {
+        in_memory(&network, name).tables(TablesConfig::voters(["a@test", "b@test"]).in_memory())
+    };
     let a = builder("a").start().await.unwrap();
     let _b = builder("b").keep_connected("a@test", "memory:a").start().await.unwrap();
     tokio::time::resume();

@@ -111,7 +111,10 @@ fn a_lost_update_is_found() {
 fn a_write_without_a_fencing_token_is_found() {
     assert_found("a former holder wrote last", async |world, has_bug| {
         let voter = async |builder: NodeBuilder| -> Fallible<Node> {
-            let node = builder.tables(["a@test", "b@test", "c@test"]).start().await?;
+            let node = builder
+                .tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).in_memory())
+                .start()
+                .await?;
             node.tables().ready().await?;
             Ok(node)
         };

@@ -80,7 +80,7 @@ impl Setting {
 
     /// Writes a row, and reads it as an `R`. Returns `None` for `BadValue`.
     async fn read<R: Value, W: Value>(self, written: W) -> Option<R> {
-        let node = self.builder().start().await.unwrap();
+        let node = self.builder().tables(TablesConfig::alone().in_memory()).start().await.unwrap();
         node.open_table::<u64, W>("orders").await.unwrap().put(&1, &written).await.unwrap();
         match node.open_table::<u64, R>("orders").await.unwrap().get(&1) {
             Err(TableError::BadValue(_)) => None,
@@ -94,7 +94,7 @@ async fn a_changed_kind_of_key_breaks_the_upgrade() {
     let new = Schemas::of(&builder().positional_values()).table::<String, Order>("orders");
     let text = "table orders, key: u64 became text; opening the table fails with WrongKey";
     assert_worst(&changes(&Positional.lock::<Order>(), &new), Breaks, text);
-    let node = builder().start().await.unwrap();
+    let node = builder().tables(TablesConfig::alone().in_memory()).start().await.unwrap();
     node.open_table::<u64, Order>("orders").await.unwrap().put(&1, &ORDER).await.unwrap();
     let opened = node.open_table::<String, Order>("orders").await;
     assert!(matches!(opened, Err(TableError::WrongKey { .. })));

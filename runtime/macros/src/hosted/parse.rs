@@ -270,7 +270,7 @@ mod tests {
             (quote!(Till), quote!(impl Till {}), "put #[hosted] on the enum"),
             (quote!(Till<u8>, name = "till"), plain.clone(), "write the host yourself"),
             (quote!(name = "till"), plain.clone(), "name the ractor actor first"),
-            (quote!(Till, durable = true), plain, "remove this option"),
+            (quote!(Till, durable = Strict), plain, "remove this option"),
         ] {
             let error = host(options, item).err().unwrap().to_string();
             assert!(error.starts_with(remedy), "{error}");

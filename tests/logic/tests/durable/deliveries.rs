@@ -8,10 +8,9 @@ use super::*;
 #[derive(Default, Serialize, Deserialize)]
 struct Meter {
     total: u64,
-    has_failed: bool,
 }
 
-#[actor(name = "test.delivered", durable = true)]
+#[actor(name = "test.delivered", durable = Strict)]
 impl Meter {
     #[call]
     fn schedule(&self, cx: &mut Cx<Self>) {
@@ -41,17 +40,12 @@ impl Meter {
 
     #[call]
     #[local]
-    fn fail_once(&mut self, _reminder: Reminder) -> std::io::Result<()> {
-        if !std::mem::replace(&mut self.has_failed, true) {
+    fn fail_once(&mut self, _reminder: Reminder, cx: &mut Cx<Self>) -> std::io::Result<()> {
+        if !outside(cx.node()).has_bug.swap(true, SeqCst) {
             return Err(std::io::Error::other("not yet"));
         }
         self.total += 1;
         Ok(())
-    }
-
-    #[cast]
-    fn reset(&mut self) {
-        self.total = 0;
     }
 
     #[call]
@@ -60,26 +54,8 @@ impl Meter {
     }
 
     #[call]
-    fn undo(&mut self, amount: u64) {
-        self.total -= amount;
-    }
-
-    #[call]
     fn total(&self) -> u64 {
         self.total
-    }
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct StrictMeter {
-    total: u64,
-}
-
-#[actor(name = "test.delivered_strictly", durable = Strict)]
-impl StrictMeter {
-    #[call]
-    fn arm(&self, cx: &mut Cx<Self>) {
-        cx.enqueue(cx.remind("add", secs(1), &()));
     }
 
     #[call]
@@ -101,10 +77,7 @@ impl StrictMeter {
 }
 
 fn meters() -> Vec<ChildSpec> {
-    vec![
-        Keyed::<Meter>::default().shards(1).into_child("meters"),
-        Keyed::<StrictMeter>::default().shards(1).into_child("strict"),
-    ]
+    vec![Keyed::<Meter>::default().shards(1).into_child("meters")]
 }
 
 async fn start(world: &World, reminders: Reminders) -> Fallible<Node> {
@@ -124,11 +97,6 @@ fn check_total(reminders: &Reminders, expected: u64) {
         let jobs = node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?;
         assert!(jobs.is_empty(), "{jobs:?}");
         assert_eq!(meter.total().await?, expected);
-
-        sleep(secs(6)).await;
-        for table in ["requests", "expiries"].map(ReservedTable::new) {
-            assert!(node.tables().transaction(|tx| table.last(tx, 1)).await?.is_empty());
-        }
         Ok(())
     });
 }
@@ -136,38 +104,16 @@ fn check_total(reminders: &Reminders, expected: u64) {
 #[test]
 fn all_concurrent_calls_of_a_delivery_take_effect() {
     seeds(1).run(async |world| {
-        let reminders = Reminders::new().deliver(|meter: Ref<StrictMeter>, _| async move {
+        let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| async move {
             tokio::try_join!(meter.raise(1).into_future(), meter.raise(10).into_future()).map(drop)
         });
         let node = start(&world, reminders).await?;
-        let meter: Ref<StrictMeter> = node.keyed("strict").get("gas");
-        meter.arm().await?;
+        let meter: Ref<Meter> = node.keyed("meters").get("gas");
+        meter.schedule().await?;
         sleep(secs(6)).await;
         assert_eq!(meter.raise(0).await?, 11);
         Ok(())
     });
-}
-
-#[test]
-fn without_strict_a_closure_that_fails_after_a_commit_repeats_its_calls() {
-    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
-        meter.add(10).await?;
-        meter.fail_once(reminder).await
-    });
-    check_total(&reminders, 21);
-}
-
-#[test]
-fn an_interrupted_closure_repeats_the_call_that_it_had_undone() {
-    let reminders = Reminders::new().deliver(|meter: Ref<Meter>, reminder| async move {
-        meter.add(10).await?;
-        if meter.fail_once(reminder).await?.is_err() {
-            meter.undo(10).await?;
-            return Err(RefError::Unavailable("another actor".to_owned()));
-        }
-        Ok(())
-    });
-    check_total(&reminders, 11);
 }
 
 #[test]
@@ -194,63 +140,6 @@ fn after_a_crash_a_closure_does_not_pass_the_same_reply_on_again() {
         sleep(secs(34)).await;
         assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
         assert_eq!(paid.load(SeqCst), 10);
-        Ok(())
-    });
-}
-
-#[test]
-fn a_closure_repeats_an_unanswered_call_that_it_had_undone_with_a_cast() {
-    seeds(1).run(async |world| {
-        let has_run = AtomicBool::new(false);
-        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
-            let timeout = if has_run.swap(true, SeqCst) { secs(5) } else { ms(20) };
-            async move {
-                let answer = meter.add(1).timeout(timeout).await;
-                if answer.is_err() {
-                    meter.reset().unwrap();
-                }
-                answer
-            }
-        });
-        let node = start(&world, reminders).await?;
-        world.slow_disk(&node, ms(50)..=ms(50));
-        let meter: Ref<Meter> = node.keyed("meters").get("gas");
-        meter.schedule().await?;
-
-        sleep(secs(6)).await;
-        assert_eq!(meter.total().await?, 1);
-        Ok(())
-    });
-}
-
-#[test]
-fn on_a_host_without_reminders_a_call_that_times_out_during_its_commit_has_one_effect() {
-    seeds(1).run(async |world| {
-        let run_count = Arc::new(AtomicU64::new(0));
-        let counter = Arc::clone(&run_count);
-        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| {
-            let timeout = if counter.fetch_add(1, SeqCst) == 0 { ms(100) } else { secs(5) };
-            meter.add(1).timeout(timeout)
-        });
-        let node = start(&world, reminders.clone()).await?;
-        node.queue(Reminders::QUEUE).pause().await?;
-        node.keyed::<Meter>("meters").get("gas").schedule().await?;
-        node.shutdown().await;
-
-        let children = move || vec![reminders.clone().into_child()];
-        let [node] = start_with(&world, ["a"], Store::File, children).await?;
-        let [host] = start_with(&world, ["b"], Store::File, meters).await?;
-        let meter: Ref<Meter> = host.keyed("meters").get("gas");
-        meter.add(10).await?;
-        world.slow_disk(&node, ms(200)..=ms(200));
-        node.queue(Reminders::QUEUE).resume().await?;
-
-        sleep(secs(20)).await;
-        assert_eq!(run_count.load(SeqCst), 2);
-        assert_eq!(meter.total().await?, 11);
-        assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
-        let memos = ReservedTable::new("requests");
-        assert!(node.tables().transaction(|tx| memos.last(tx, 1)).await?.is_empty());
         Ok(())
     });
 }
@@ -298,7 +187,7 @@ fn a_periodic_reminder_stays_cancelled_if_a_task_cancels_it_during_a_delivery() 
 #[test]
 fn a_local_or_idempotent_call_ends_its_reminder() {
     for is_local in [true, false] {
-        let reminders = Reminders::new().deliver(move |meter: Ref<StrictMeter>, _| async move {
+        let reminders = Reminders::new().deliver(move |meter: Ref<Meter>, _| async move {
             if is_local {
                 meter.raise_locally().await?;
             } else {
@@ -309,8 +198,8 @@ fn a_local_or_idempotent_call_ends_its_reminder() {
         });
         seeds(1).run(async |world| {
             let node = start(&world, reminders.clone()).await?;
-            let meter: Ref<StrictMeter> = node.keyed("strict").get("gas");
-            meter.arm().await?;
+            let meter: Ref<Meter> = node.keyed("meters").get("gas");
+            meter.schedule().await?;
             sleep(secs(6)).await;
             assert_eq!(meter.raise(0).await?, 1);
             Ok(())
@@ -319,14 +208,12 @@ fn a_local_or_idempotent_call_ends_its_reminder() {
 }
 
 #[test]
-fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect() {
+fn on_a_host_without_reminders_a_reminder_waits() {
     seeds(1).run(async |world| {
         let reminders = Reminders::new()
-            .deliver(|meter: Ref<StrictMeter>, _| async move { meter.raise(1).await.map(drop) })
-            .deliver(|meter: Ref<Meter>, _| meter.add(1));
+            .deliver(|meter: Ref<Meter>, _| async move { meter.raise(1).await.map(drop) });
         let node = start(&world, reminders.clone()).await?;
         node.queue(Reminders::QUEUE).pause().await?;
-        node.keyed::<StrictMeter>("strict").get("gas").arm().await?;
         node.keyed::<Meter>("meters").get("gas").schedule().await?;
         node.shutdown().await;
 
@@ -336,13 +223,12 @@ fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect()
         let [host] = start_with(&world, ["b"], Store::File, meters).await?;
         node.queue(Reminders::QUEUE).resume().await?;
         sleep(secs(20)).await;
-        let strict = host.keyed::<StrictMeter>("strict").get("gas");
-        assert_eq!(host.keyed::<Meter>("meters").get("gas").total().await?, 1);
-        assert!(strict.raise(0).await? == 0 && problems(&node, "Undelivered") > 0);
+        let meter = host.keyed::<Meter>("meters").get("gas");
+        assert!(meter.raise(0).await? == 0 && problems(&node, "Undelivered") > 0);
 
         Supervisor::one_for_one().child(child).start(&host).await?;
         sleep(secs(20)).await;
-        assert_eq!(strict.raise(0).await?, 1);
+        assert_eq!(meter.raise(0).await?, 1);
         Ok(())
     });
 }
@@ -350,18 +236,17 @@ fn on_a_host_without_reminders_a_strict_actor_waits_and_another_has_one_effect()
 #[test]
 fn clearing_a_state_on_a_host_without_reminders_cancels_them() {
     seeds(1).run(async |world| {
-        let reminders =
-            Reminders::new().deliver(|meter: Ref<StrictMeter>, _| meter.raise_locally());
+        let reminders = Reminders::new().deliver(|meter: Ref<Meter>, _| meter.raise_locally());
         let node = start(&world, reminders.clone()).await?;
         node.queue(Reminders::QUEUE).pause().await?;
         for key in ["gas", "gasoline"] {
-            node.keyed::<StrictMeter>("strict").get(key).arm().await?;
+            node.keyed::<Meter>("meters").get(key).schedule().await?;
         }
         node.shutdown().await;
 
         let [node] = start_with(&world, ["a"], Store::File, meters).await?;
-        let strict = node.keyed::<StrictMeter>("strict");
-        strict.get("gas").wipe().await?;
+        let kind = node.keyed::<Meter>("meters");
+        kind.get("gas").wipe().await?;
         // Waking a reminder, as the dispatcher does, must not revive it.
         for job in node.queue(Reminders::QUEUE).jobs(JobFilter::All).await? {
             node.queue(Reminders::QUEUE).retry(job.info.id).await?;
@@ -370,8 +255,8 @@ fn clearing_a_state_on_a_host_without_reminders_cancels_them() {
         Supervisor::one_for_one().child(reminders.into_child()).start(&node).await?;
         node.queue(Reminders::QUEUE).resume().await?;
         sleep(secs(6)).await;
-        assert_eq!(strict.get("gas").raise(0).await?, 0);
-        assert_eq!(strict.get("gasoline").raise(0).await?, 1);
+        assert_eq!(kind.get("gas").raise(0).await?, 0);
+        assert_eq!(kind.get("gasoline").raise(0).await?, 1);
         assert!(node.queue(Reminders::QUEUE).jobs(JobFilter::All).await?.is_empty());
         Ok(())
     });

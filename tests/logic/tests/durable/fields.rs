@@ -19,7 +19,7 @@ struct Old {
 #[derive(Serialize, Deserialize)]
 struct OldCard {}
 
-#[actor(name = "test.wallet", durable = true, removed_fields("fax"))]
+#[actor(name = "test.wallet", durable = Strict, removed_fields("fax"))]
 impl Old {
     #[call]
     fn set_card(&mut self, has_card: bool) {
@@ -66,7 +66,7 @@ struct NewCard {
     pin: Option<u64>,
 }
 
-#[actor(name = "test.wallet", durable = true)]
+#[actor(name = "test.wallet", durable = Strict)]
 impl New {
     #[call]
     fn replace(&mut self, state: Self) -> Self {
@@ -142,7 +142,7 @@ fn the_schema_lock_matches_stored_arguments_as_nodes_do() {
             #[derive(Default, Serialize, Deserialize)]
             struct Invoice;
 
-            #[actor(name = "invoice", durable = true, evolve = true)]
+            #[actor(name = "invoice", durable = Strict, evolve = true)]
             impl Invoice {
                 #[cast]
                 fn bill(&self, $($name: Option<$type>),*) {}

@@ -102,7 +102,11 @@ fn a_store_without_rows_advises_the_switch() {
 #[ignore = "very slow"]
 fn full_tables_warn_first_and_accept_calls_again_once_keys_are_deleted() {
     seeds(1).max_time(secs(10_000)).run(async |world| {
-        let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
+        let [node] = world
+            .start(["a"], async |builder: NodeBuilder| {
+                builder.tables(TablesConfig::alone().in_memory()).start().await
+            })
+            .await?;
         let printers = Keyed::<Printer>::default().into_child("printers");
         let accounts = Keyed::<Account>::by(|_| 0).into_child("accounts");
         Supervisor::one_for_one().child(printers).child(accounts).start(&node).await?;

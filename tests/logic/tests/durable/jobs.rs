@@ -15,7 +15,7 @@ struct Parcel {
     has_expired: bool,
 }
 
-#[actor(name = "test.parcel", durable = true)]
+#[actor(name = "test.parcel", durable = Strict)]
 impl Parcel {
     #[call]
     fn store(&mut self, queues: Vec<String>, cx: &mut Cx<Self>) {

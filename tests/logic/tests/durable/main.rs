@@ -10,6 +10,7 @@ mod deliveries;
 mod discards;
 mod fields;
 mod forgetting;
+mod formats;
 mod jobs;
 mod operating;
 mod poison;

@@ -101,7 +101,7 @@ struct Changed {
     notes: Vec<u64>,
 }
 
-#[actor(name = "test.account", durable = true)]
+#[actor(name = "test.account", durable = Strict)]
 impl Changed {
     #[cast]
     fn note(&mut self, number: u64, extra: Option<u64>) {

@@ -33,11 +33,13 @@ fn at(node: &Node, kind: &str) -> Ref<Account> {
     node.keyed(kind).get("k")
 }
 
-/// Sequence: a host chooses rows for its default tables and sends, before the receiver's host exists.
+/// Sequence: a host chooses rows for its own tables and sends, before the receiver's host exists.
 #[test]
-fn hosts_with_default_tables_exchange_messages() {
+fn hosts_with_their_own_tables_exchange_messages() {
     seeds(1).run(async |world| {
-        let startup = async |builder: NodeBuilder| builder.start().await;
+        let startup = async |builder: NodeBuilder| {
+            builder.tables(TablesConfig::alone().in_memory()).start().await
+        };
         let [a] = world.start(["a"], startup).await?;
         host(&a, "a").await?;
         at(&a, "a").tell(at(&a, "b"), 100, 70).timeout(secs(30)).await?;
@@ -59,7 +61,9 @@ fn hosts_with_default_tables_exchange_messages() {
 #[test]
 fn a_busy_store_does_not_block_the_messages_of_a_distant_one() {
     seeds(1).run(async |world| {
-        let startup = async |builder: NodeBuilder| builder.start().await;
+        let startup = async |builder: NodeBuilder| {
+            builder.tables(TablesConfig::alone().in_memory()).start().await
+        };
         let [a, b, c] = world.start(["a", "b", "c"], startup).await?;
         for (node, kind) in [(&a, "a"), (&b, "b"), (&c, "c")] {
             host(node, kind).await?;

@@ -172,7 +172,11 @@ fn a_full_inbox_refuses_only_the_calls_that_send_to_it() {
 #[ignore = "very slow"]
 fn the_tables_refuse_new_request_ids_at_their_limit_until_some_expire() {
     seeds(1).run(async |world| {
-        let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
+        let [node] = world
+            .start(["a"], async |builder: NodeBuilder| {
+                builder.tables(TablesConfig::alone().in_memory()).start().await
+            })
+            .await?;
         Supervisor::one_for_one()
             .child(Keyed::<Invoice>::default().into_child("invoices"))
             .start(&node)

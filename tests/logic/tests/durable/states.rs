@@ -21,7 +21,7 @@ impl Manual {
 #[derive(Default, Serialize, Deserialize)]
 struct Declared(u64);
 
-#[actor(name = "test.counter", durable = true)]
+#[actor(name = "test.counter", durable = Strict)]
 impl Declared {
     #[call]
     fn add(&mut self) -> u64 {
@@ -34,7 +34,7 @@ impl Declared {
 #[derive(Default, Serialize, Deserialize)]
 struct Extended(u64);
 
-#[actor(name = "test.counter", durable = true)]
+#[actor(name = "test.counter", durable = Strict)]
 impl Extended {
     #[call]
     fn add(&mut self, step: Option<u64>) -> u64 {
@@ -89,7 +89,7 @@ fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
             assert_eq!(manual().await?.add().await?, 3);
             assert_eq!(declared().await?.add().idempotency_key("1").await?, 4);
             let error = manual().await?.add().await.unwrap_err();
-            assert!(error.to_string().contains("must keep `durable = true`"), "{error}");
+            assert!(error.to_string().contains("must keep `durable = Strict`"), "{error}");
             assert_eq!(declared().await?.add().idempotency_key("1").await?, 4);
             Ok(())
         });

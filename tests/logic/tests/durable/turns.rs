@@ -34,7 +34,7 @@ struct Tick;
 #[derive(Debug)]
 struct Worked;
 
-#[actor(name = "test.busy", durable = true, sends_to(Account))]
+#[actor(name = "test.busy", durable = Strict, sends_to(Account))]
 impl Busy {
     /// Changes the state, has one side effect of each sort, and then ends in the given way.
     #[call]

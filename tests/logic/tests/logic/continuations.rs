@@ -371,7 +371,8 @@ impl Wallet {
 
 #[tokio::test(start_paused = true)]
 async fn the_continuation_of_a_durable_actor_is_a_transaction_that_follows_a_commit() {
-    let node = Node::local().await.unwrap();
+    let node =
+        Node::builder("a@h").tables(TablesConfig::alone().in_memory()).start().await.unwrap();
     let wallets = Keyed::<Wallet>::default().into_child("wallets");
     Supervisor::one_for_one().child(wallets).start(&node).await.unwrap();
     let wallet = node.keyed::<Wallet>("wallets").get("a");

@@ -81,7 +81,7 @@ async fn start<const N: usize>(
         if store == Store::OtherDatabase { world.new_database() } else { world.database() };
     let startup = async move |builder: NodeBuilder| {
         let builder = match store {
-            Store::Memory => builder,
+            Store::Memory => builder.tables(TablesConfig::alone().in_memory()),
             Store::File => builder.tables(TablesConfig::alone().stored_in("tables")),
             Store::Voters => builder
                 .tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables")),

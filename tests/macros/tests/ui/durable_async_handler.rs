@@ -2,7 +2,7 @@ use starlings_runtime::actor;
 
 struct Counter;
 
-#[actor(name = "counter", durable = true, crate = starlings_runtime)]
+#[actor(name = "counter", durable = Strict, crate = starlings_runtime)]
 impl Counter {
     #[call]
     async fn get(&self) {}

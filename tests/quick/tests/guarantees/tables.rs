@@ -2,5 +2,6 @@
 
 mod disks;
 mod locks;
+mod refusals;
 mod strong;
 mod three;

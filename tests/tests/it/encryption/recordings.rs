@@ -185,7 +185,11 @@ async fn a_gateway_hides_jobs() {
     for encryption in [Encryption::On, Encryption::Off] {
         let outside =
             |name| builder(name, encryption).pipe(WebSocketPipe::new()).listen(ANY_URL).hidden();
-        let inner = Node::builder("shop@h1").start().await.unwrap();
+        let inner = Node::builder("shop@h1")
+            .tables(TablesConfig::alone().in_memory())
+            .start()
+            .await
+            .unwrap();
         let gate = outside("gate@h1").start().await.unwrap();
         supervise(&inner, Queue::new("cards").into_child()).await;
         supervise(&inner, Gateway::on(gate.clone()).queues(["cards"]).into_child()).await;

@@ -207,7 +207,7 @@ async fn a_renamed_table_leaves_its_rows_behind() {
     let new = Schemas::of(&builder()).table::<u64, Order>("sales");
     let text = "table orders: was removed or renamed";
     assert_worst(&changes(&Positional.lock::<Order>(), &new), Breaks, text);
-    let node = builder().start().await.unwrap();
+    let node = builder().tables(TablesConfig::alone().in_memory()).start().await.unwrap();
     node.open_table::<u64, Order>("orders").await.unwrap().put(&1, &ORDER).await.unwrap();
     assert_eq!(node.open_table::<u64, Order>("sales").await.unwrap().get(&1).unwrap(), None);
 

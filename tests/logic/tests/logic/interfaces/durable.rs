@@ -32,7 +32,8 @@ impl Payable for Purse {
 
 #[tokio::test(start_paused = true)]
 async fn changes_are_stored_and_errors_roll_them_back() {
-    let node = Node::local().await.unwrap();
+    let node =
+        Node::builder("a@h").tables(TablesConfig::alone().in_memory()).start().await.unwrap();
     supervise(&node, Keyed::<Purse>::default().into_child("purses")).await;
     let purse = node.keyed::<dyn Payable>("purses").get("a");
     let first = purse.pid().await.unwrap();

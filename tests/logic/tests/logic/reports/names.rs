@@ -6,7 +6,7 @@ use starlings::until;
 use starlings_fixtures::{DEADLINE, secs, supervise};
 use starlings_registry::Names;
 
-use super::{Stuck, StuckMethods as _, on_one_clock};
+use super::{Stuck, StuckMethods as _, on_one_clock, with_tables_on_one_clock};
 use crate::diagnosed::{Row, rows, text};
 
 /// Returns the row of the one actor that matches a filter.
@@ -18,7 +18,7 @@ async fn found_by(node: &Node, filter: &str) -> Row {
 
 #[tokio::test(start_paused = true)]
 async fn an_actor_is_found_by_each_name_that_it_has_at_present() {
-    let node = on_one_clock().await;
+    let node = with_tables_on_one_clock().await;
     supervise(&node, Names::child("plugs")).await;
     let pid = node.spawn::<Stuck>(()).await.unwrap();
     node.register("socket", &pid).unwrap();

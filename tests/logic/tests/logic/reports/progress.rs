@@ -9,7 +9,7 @@ use starlings::prelude::*;
 use starlings_fixtures::{ms, secs, supervise};
 use tokio::time::sleep;
 
-use super::on_one_clock;
+use super::{on_one_clock, with_tables_on_one_clock};
 use crate::diagnosed::{Row, rows};
 
 /// How long each handler takes, which makes the rate 100.
@@ -106,7 +106,7 @@ impl ractor::Actor for Poller {
 #[derive(Default, Serialize, Deserialize)]
 struct Account(u64);
 
-#[actor(name = "progress.account", durable = true)]
+#[actor(name = "progress.account", durable = Strict)]
 impl Account {
     #[call]
     fn book(&mut self) {
@@ -188,7 +188,7 @@ async fn a_hosted_actor_progresses_by_itself_and_is_busy_only_while_its_host_wai
 
 #[tokio::test(start_paused = true)]
 async fn a_message_that_a_durable_actor_unpacks_counts_once() {
-    let node = on_one_clock().await;
+    let node = with_tables_on_one_clock().await;
     supervise(&node, Keyed::<Account>::default().into_child("accounts")).await;
     let account = node.keyed::<Account>("accounts").get("ann");
     tokio::spawn(async move {

@@ -325,7 +325,8 @@ fn recorded_keys_run_and_can_be_released_on_a_host_without_tables() {
 #[test]
 fn kept_keys_run_on_a_second_host_that_has_its_own_tables() {
     simulate(async |world| {
-        let [a, b] = mesh(&world, ["a", "b"], |it| it.tables(TablesConfig::alone())).await;
+        let [a, b] =
+            mesh(&world, ["a", "b"], |it| it.tables(TablesConfig::alone().in_memory())).await;
         host(&world, &a, short_lived()).await;
         keep_all(&a).await;
         host(&world, &b, short_lived()).await;

@@ -224,7 +224,7 @@ fn all_members_of_a_group_are_called_through_an_interface() {
 #[derive(Default, Serialize, Deserialize)]
 struct Ledger(u32);
 
-#[actor(name = "on_node.ledger", durable = true)]
+#[actor(name = "on_node.ledger", durable = Strict)]
 impl Ledger {
     fn init() -> Self {
         Self(0)

@@ -62,7 +62,10 @@ fn a_ref_in_a_message_is_bound_to_the_receiving_node() {
 #[test]
 fn a_ref_that_is_read_from_a_table_is_bound() {
     simulate(async |world| {
-        let [a, b] = mesh(&world, ["a", "b"], |it| it.tables(["a@test", "b@test"])).await;
+        let [a, b] = mesh(&world, ["a", "b"], |it| {
+            it.tables(TablesConfig::voters(["a@test", "b@test"]).in_memory())
+        })
+        .await;
         let setup = Setup::default();
         host_singleton(&world, &[&a], &setup, "billing").await;
         host(&world, &a, setup.keyed()).await;

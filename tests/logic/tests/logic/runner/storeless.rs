@@ -118,7 +118,9 @@ fn a_durable_actor_anywhere_in_the_tree_is_refused_at_the_start() {
 #[test]
 fn voters_and_a_database_on_the_builder_are_refused_at_the_start() {
     seeds(1).run(async |world| {
-        let with_voters = |builder: NodeBuilder| lobby().start_on(builder.tables(["a@test"]));
+        let with_voters = |builder: NodeBuilder| {
+            lobby().start_on(builder.tables(TablesConfig::voters(["a@test"]).in_memory()))
+        };
         assert!(world.start(["a"], with_voters).await.unwrap_err().to_string().ends_with(REMEDY));
 
         let database = world.database();

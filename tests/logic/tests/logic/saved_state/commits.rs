@@ -126,6 +126,7 @@ impl Blocker {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "real time"]
 async fn a_handler_can_block_on_its_save() -> Fallible {
-    let node = Node::builder("a@localhost").start().await?;
+    let node =
+        Node::builder("a@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     Ok(node.spawn::<Blocker>(()).cluster_name("blocker").await?.save().await??)
 }

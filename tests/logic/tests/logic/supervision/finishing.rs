@@ -147,7 +147,10 @@ fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together()
     for boot_time in [secs(0), secs(5)] {
         seeds(2).run(async |world| {
             let voter = async |builder: NodeBuilder| {
-                builder.tables(["a@test", "b@test", "c@test"]).start().await
+                builder
+                    .tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).in_memory())
+                    .start()
+                    .await
             };
             let nodes = world.start(["a", "b", "c"], voter).await?;
             sleep(boot_time).await;

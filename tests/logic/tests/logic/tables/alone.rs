@@ -1,15 +1,15 @@
-//! One node without any configuration.
+//! One node with tables of its own.
 
 use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::tables::TableRows;
 use starlings_fixtures::voters::numbers;
-use starlings_fixtures::{alone, assert_fails};
+use starlings_fixtures::{alone_with_tables, assert_fails};
 use tokio::time::{Instant, sleep};
 
 async fn all_works_at_once() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = node.open_table::<String, u32>("ages").await.unwrap();
     assert_eq!(table.get("ann").unwrap(), None);
     table.put("ann", &7).await.unwrap();
@@ -28,7 +28,7 @@ async fn all_works_at_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real time"]
-async fn tables_need_no_configuration() {
+async fn tables_need_no_voters() {
     all_works_at_once().await;
 }
 
@@ -41,7 +41,7 @@ async fn tables_take_no_time_of_a_paused_clock() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lock_of_a_node_on_its_own_is_kept_for_a_day() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let lock = node.lock(["door"]).await.unwrap();
     sleep(Duration::from_secs(86_400)).await;
     assert!(lock.is_held());
@@ -50,7 +50,11 @@ async fn a_lock_of_a_node_on_its_own_is_kept_for_a_day() {
 
 #[tokio::test(start_paused = true)]
 async fn the_only_listed_voter_keeps_its_lock_when_a_paused_clock_jumps() {
-    let node = Node::builder("a@test").tables(["a@test"]).start().await.unwrap();
+    let node = Node::builder("a@test")
+        .tables(TablesConfig::voters(["a@test"]).in_memory())
+        .start()
+        .await
+        .unwrap();
     let lock = node.lock(["door"]).await.unwrap();
     tokio::time::advance(Duration::from_secs(60)).await;
     sleep(Duration::from_secs(1)).await;
@@ -59,7 +63,7 @@ async fn the_only_listed_voter_keeps_its_lock_when_a_paused_clock_jumps() {
 
 #[tokio::test(start_paused = true)]
 async fn ranges_and_prefixes_are_in_the_order_of_keys() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = node.open_table::<(String, i32), ()>("pairs").await.unwrap();
     for (text, number) in [("b", 1), ("a", 300), ("ab", 0), ("a", -2), ("a\0", 5), ("", 9)] {
         table.put(&(text.to_owned(), number), &()).await.unwrap();
@@ -82,7 +86,7 @@ async fn ranges_and_prefixes_are_in_the_order_of_keys() {
 // that it read was still current. One whose reads keep changing may never commit.
 #[tokio::test(start_paused = true)]
 async fn a_transaction_sees_its_own_writes_and_leaves_none_if_it_gives_up() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     table.put(&1, &1).await.unwrap();
     table.put(&2, &2).await.unwrap();
@@ -103,7 +107,7 @@ async fn a_transaction_sees_its_own_writes_and_leaves_none_if_it_gives_up() {
 #[ignore = "slow"]
 async fn a_loop_that_takes_the_first_row_has_read_those_rows_alone() {
     for (written, runs_wanted) in [(19_999, 1), (9001, 2)] {
-        let node = alone().await;
+        let node = alone_with_tables().await;
         let (table, mut runs) = (numbers(&node).await, 0);
         let fill =
             node.transaction(|tx| (0..9000).try_for_each(|key| tx.put(&table, &(2 * key), &0)));

@@ -7,7 +7,9 @@ use starlings::{StartNodeError, until};
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, leader_first, numbers, until_all_voters_up};
 use starlings_fixtures::world::{start_tables, three_voters};
-use starlings_fixtures::{DEADLINE, Idle, alone, assert_fails, paused, reconnect, simulate};
+use starlings_fixtures::{
+    DEADLINE, Idle, alone_with_tables, assert_fails, paused, reconnect, simulate,
+};
 
 #[test]
 #[ignore = "slow"]
@@ -44,7 +46,7 @@ fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
 
 #[tokio::test(start_paused = true)]
 async fn wrong_names_and_types_are_refused() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     for name in ["", "starlings.locks", "a\nb", &"n".repeat(256)] {
         assert_fails!(node.open_table::<u8, u8>(name).await, TableError::BadName);
     }
@@ -63,7 +65,7 @@ async fn wrong_names_and_types_are_refused() {
 /// length.
 #[tokio::test(start_paused = true)]
 async fn a_handle_with_other_keys_reads_nothing() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let early = node.open_table::<i64, i64>("numbers").await.unwrap();
     put(&node, 1, 1).await;
     assert_fails!(early.get(&1), TableError::WrongKey { .. });
@@ -77,7 +79,7 @@ async fn a_handle_with_other_keys_reads_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let (there, table) = (node.clone(), numbers(&node).await);
     let panics = tokio::spawn(async move {
         there.transaction::<()>(|tx| tx.put(&table, &1, &1).map(|()| panic!("on purpose"))).await
@@ -92,7 +94,8 @@ async fn a_bad_list_is_refused_at_the_start() {
     let eight = (0..8).map(|number| format!("n{number}@h")).collect();
     let list = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
     for list in [list(&[]), list(&["a"]), list(&["a@h", "a@h"]), eight] {
-        let started = Node::builder("a@h").tables(list).start().await;
+        let started =
+            Node::builder("a@h").tables(TablesConfig::voters(list).in_memory()).start().await;
         assert_fails!(started, StartNodeError::Tables(TableError::BadList(_)));
     }
 }
@@ -113,7 +116,12 @@ fn lists_that_differ_found_no_group() {
 #[test]
 fn nodes_without_a_list_keep_their_own_tables() {
     simulate(async |world| {
-        let [a, b] = world.start(["a", "b"], async |it| it.start().await).await.unwrap();
+        let [a, b] = world
+            .start(["a", "b"], async |it| {
+                it.tables(TablesConfig::alone().in_memory()).start().await
+            })
+            .await
+            .unwrap();
         reconnect(&a, &b).await;
         put(&a, 1, 0).await;
         put(&b, 2, 0).await;
@@ -127,7 +135,11 @@ fn nodes_without_a_list_keep_their_own_tables() {
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_started_twice_votes_once() {
     let network = MemoryNetwork::default();
-    let builder = |name: &str| paused::builder(&network, name).full_mesh(false).tables(LIST);
+    let builder = |name: &str| {
+        paused::builder(&network, name)
+            .full_mesh(false)
+            .tables(TablesConfig::voters(LIST).in_memory())
+    };
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
         let node = builder(name).start().await.unwrap();
@@ -163,7 +175,7 @@ async fn a_voter_that_is_started_twice_votes_once() {
 
 #[tokio::test(start_paused = true)]
 async fn one_transaction_makes_no_more_tables_than_there_may_be() {
-    let (node, mut tables) = (alone().await, Vec::new());
+    let (node, mut tables) = (alone_with_tables().await, Vec::new());
     for number in 0..=4096 {
         tables.push(node.open_table::<u8, u8>(&number.to_string()).await.unwrap());
     }
@@ -177,7 +189,7 @@ async fn one_transaction_makes_no_more_tables_than_there_may_be() {
 
 #[tokio::test(start_paused = true)]
 async fn a_table_that_is_reset_takes_another_kind_of_key() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let (table, mistaken) =
         (numbers(&node).await, node.open_table::<String, i64>("numbers").await.unwrap());
     mistaken.put("x", &1).await.unwrap();
@@ -199,6 +211,7 @@ async fn a_table_that_is_reset_takes_another_kind_of_key() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hidden_node_takes_no_list() {
-    let started = Node::builder("a@h").hidden().tables(LIST).start().await;
+    let started =
+        Node::builder("a@h").hidden().tables(TablesConfig::voters(LIST).in_memory()).start().await;
     assert_fails!(started, StartNodeError::Tables(TableError::BadList(_)));
 }

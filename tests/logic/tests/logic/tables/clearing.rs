@@ -4,7 +4,7 @@ use starlings::prelude::*;
 use starlings_fixtures::rows::committed_rows;
 use starlings_fixtures::voters::{LIST, numbers};
 use starlings_fixtures::world::three_voters_with;
-use starlings_fixtures::{alone, assert_fails, simulate};
+use starlings_fixtures::{alone_with_tables, assert_fails, simulate};
 
 // promise: table.clear: `clear` and `drop_table` remove all rows of a table and of its indexes atomically. A
 // transaction that has read any of those rows conflicts with the removal.
@@ -34,7 +34,7 @@ fn a_cleared_table_and_its_index_stay_empty_after_a_restart_and_without_one_vote
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_table_loses_its_key_type_and_its_indexes() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     table.index("by_value", |value| *value).unwrap().build().await.unwrap();
     table.put(&1, &1).await.unwrap();

@@ -32,7 +32,7 @@ impl Counter {
 
 /// Starts three voters that hold all replicas, and two guests. Returns the leader and the guests.
 async fn with_guests(world: &World) -> [Node; 3] {
-    let config = TablesConfig::voters(LIST).replicas_max(3);
+    let config = TablesConfig::voters(LIST).replicas_max(3).in_memory();
     let [leader, ..] = three_voters_with(world, config.clone()).await;
     let guests =
         [start_tables(world, "g", config.clone()).await, start_tables(world, "h", config).await];
@@ -133,7 +133,12 @@ fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
     let count = std::env::var("STARLINGS_NODES").map_or(default, |it| it.parse().unwrap());
     simulate(async |world| {
         let names = (3..count).map(|number| format!("n{number}@h")).chain(LIST.map(str::to_owned));
-        let nodes = world.start_all(names, async |it| it.tables(LIST).start().await).await.unwrap();
+        let nodes = world
+            .start_all(names, async |it| {
+                it.tables(TablesConfig::voters(LIST).in_memory()).start().await
+            })
+            .await
+            .unwrap();
         let tasks = nodes.clone().into_iter().map(async |node| {
             node.tables().ready().await.unwrap();
             let counter =

@@ -7,7 +7,7 @@ use starlings::tables::Index;
 use starlings_fixtures::rows::committed_rows;
 use starlings_fixtures::voters::numbers;
 use starlings_fixtures::world::{fix_delay, three_voters};
-use starlings_fixtures::{DEADLINE, alone, assert_fails, simulate};
+use starlings_fixtures::{DEADLINE, alone_with_tables, assert_fails, simulate};
 use tokio::time::sleep;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -143,7 +143,7 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
 
 #[tokio::test(start_paused = true)]
 async fn a_row_whose_key_is_too_long_for_an_index_can_be_fixed() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let texts = node.open_table::<u64, String>("texts").await.unwrap();
     texts.put(&1, &"x".repeat(2000)).await.unwrap();
     let index = texts.index("text", String::clone).unwrap();
@@ -209,7 +209,7 @@ fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
 
 #[tokio::test(start_paused = true)]
 async fn the_declarations_of_tables_that_were_dropped_long_ago_are_forgotten() {
-    let (node, captured) = (alone().await, std::sync::Arc::new(10));
+    let (node, captured) = (alone_with_tables().await, std::sync::Arc::new(10));
     let mut first = None;
     for game in 0..200 {
         let table = node.open_table::<u64, i64>(&format!("game{game}")).await.unwrap();

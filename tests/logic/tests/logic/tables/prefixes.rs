@@ -2,7 +2,7 @@
 
 use starlings::prelude::*;
 use starlings::tables::{TableKey, ToKey};
-use starlings_fixtures::{alone, assert_fails};
+use starlings_fixtures::{alone_with_tables, assert_fails};
 
 async fn table_with<K: TableKey>(node: &Node, name: &str, keys: &[K]) -> Table<K, usize> {
     let table = node.open_table(name).await.unwrap();
@@ -18,7 +18,7 @@ fn values<K>(rows: impl Iterator<Item = Result<(K, usize), TableError>>) -> Vec<
 
 #[tokio::test(start_paused = true)]
 async fn a_prefix_of_another_type_is_an_error() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let small = table_with(&node, "small", &[(7_u32, 1_u8), (8, 1)]).await.snapshot().unwrap();
     assert_eq!(values(small.prefix(&7_u32)), [0]);
     assert_eq!(small.prefix(&9_u32).count(), 0);
@@ -35,7 +35,7 @@ async fn a_prefix_of_another_type_is_an_error() {
 
 #[tokio::test(start_paused = true)]
 async fn a_prefix_finds_keys_by_their_first_bytes() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let ids = table_with(&node, "ids", &[[1, 2, 3], [1, 3, 3]]).await.snapshot().unwrap();
     assert_eq!(values(ids.prefix(&[1_u8, 3])), [1]);
     assert_eq!(ids.prefix(&[9_u8]).count(), 0);
@@ -45,7 +45,7 @@ async fn a_prefix_finds_keys_by_their_first_bytes() {
 
 #[tokio::test(start_paused = true)]
 async fn texts_are_found_by_their_start() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let paths = ["user", "user/", "user/1", "user/2", "user0"].map(str::to_owned);
     let table = table_with(&node, "paths", &paths).await;
     assert_eq!(values(table.starts_with("user/").unwrap()), [1, 2, 3]);
@@ -85,7 +85,7 @@ impl TableKey for Shelf {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_type_of_the_program_can_be_a_prefix() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let keys = [(Shelf(1), 7_u8), (Shelf(2), 8), (Shelf(1), 9)];
     let stock = table_with(&node, "stock", &keys).await.snapshot().unwrap();
     let rows: Vec<_> = stock.prefix(&Shelf(1)).map(Result::unwrap).collect();

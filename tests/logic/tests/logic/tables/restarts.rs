@@ -130,7 +130,12 @@ fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
 fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
     simulate(async |world| {
         let list = ["a@h", "b@h", "c@h", "d@h", "e@h"];
-        let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+        let nodes = world
+            .start(list, async move |it| {
+                it.tables(TablesConfig::voters(list).in_memory()).start().await
+            })
+            .await
+            .unwrap();
         let [staying, one, other, first, second] = &nodes;
         staying.tables().all_voters_ready().await.unwrap();
         put(staying, 1, 1).await;
@@ -158,7 +163,12 @@ fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
 fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() {
     simulate(async |world| {
         let list = ["a@h", "b@h", "c@h"];
-        let nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+        let nodes = world
+            .start(list, async move |it| {
+                it.tables(TablesConfig::voters(list).in_memory()).start().await
+            })
+            .await
+            .unwrap();
         let [first, second, third] = &nodes;
         first.tables().all_voters_ready().await.unwrap();
         put(first, 1, 1).await;
@@ -195,7 +205,12 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
 /// Shuts one of three voters down, and returns it, the leader of the others, and the follower.
 async fn three_voters_without_the_first(world: &World) -> [Node; 3] {
     let list = ["a@h", "b@h", "c@h"];
-    let mut nodes = world.start(list, async move |it| it.tables(list).start().await).await.unwrap();
+    let mut nodes = world
+        .start(list, async move |it| {
+            it.tables(TablesConfig::voters(list).in_memory()).start().await
+        })
+        .await
+        .unwrap();
     nodes[0].tables().all_voters_ready().await.unwrap();
     put(&nodes[0], 1, 1).await;
     sleep(Duration::from_secs(2)).await;
@@ -269,7 +284,11 @@ fn a_voter_without_a_file_waits_for_one_that_has_shut_down_with_its_file() {
         let [with_file] =
             world.start(["a@h"], async move |it| it.tables(config()).start().await).await.unwrap();
         let names = ["b@h", "c@h", "d@h", "e@h"];
-        let nodes = world.start(names, async move |it| it.tables(list).start().await).await;
+        let nodes = world
+            .start(names, async move |it| {
+                it.tables(TablesConfig::voters(list).in_memory()).start().await
+            })
+            .await;
         let [first, second, leaving, staying] = nodes.unwrap();
         staying.tables().all_voters_ready().await.unwrap();
         put(&staying, 1, 1).await;
@@ -334,7 +353,8 @@ fn a_listed_node_that_has_not_joined_is_shown_and_awaited() {
 fn voters_that_may_not_bootstrap_do_not_start_empty() {
     simulate(async |world| {
         for name in ["a", "b", "c"] {
-            start_tables(&world, name, TablesConfig::voters(LIST).bootstrap(false)).await;
+            start_tables(&world, name, TablesConfig::voters(LIST).bootstrap(false).in_memory())
+                .await;
         }
         sleep(DEADLINE).await;
         for node in &world.nodes() {

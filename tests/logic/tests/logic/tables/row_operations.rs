@@ -2,11 +2,11 @@
 
 use starlings::prelude::*;
 use starlings_fixtures::voters::numbers;
-use starlings_fixtures::{alone, assert_fails};
+use starlings_fixtures::{alone_with_tables, assert_fails};
 
 #[tokio::test(start_paused = true)]
 async fn conditional_writes_change_only_the_row_that_they_expect() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     assert!(table.put_if_absent(&1, &10).await.unwrap());
     assert!(!table.put_if_absent(&1, &11).await.unwrap());
@@ -26,7 +26,7 @@ async fn conditional_writes_change_only_the_row_that_they_expect() {
 #[tokio::test(start_paused = true)]
 async fn add_keeps_indexes_and_both_encodings_and_refuses_other_types() {
     for builder in [Node::builder("a@h").positional_values(), Node::builder("a@h")] {
-        let node = builder.start().await.unwrap();
+        let node = builder.tables(TablesConfig::alone().in_memory()).start().await.unwrap();
         let table = numbers(&node).await;
         for (amount, sum) in [(5, 5), (-300, -295), (1 << 40, (1 << 40) - 295)] {
             assert_eq!(table.add(&1, amount).await.unwrap(), sum);
@@ -52,7 +52,7 @@ async fn add_keeps_indexes_and_both_encodings_and_refuses_other_types() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_reads_prefixes_ends_and_index_ranges_with_its_own_writes() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table: Table<(u64, String), i64> = node.open_table("scores").await.unwrap();
     let by_score = table.index("by_score", |score| *score).unwrap();
     by_score.build().await.unwrap();
@@ -85,7 +85,7 @@ impl From<TableError> for OrderError {
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_fails_with_the_programs_own_error_and_writes_nothing() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     let tables = node.tables();
     let order = tables.try_transaction(|tx| {

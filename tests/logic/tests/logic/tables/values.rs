@@ -55,21 +55,30 @@ async fn table<V: Serialize + DeserializeOwned>(node: &Node) -> Table<u64, V> {
 }
 
 async fn named() -> Node {
-    Node::builder("a@h").start().await.unwrap()
+    Node::builder("a@h").tables(TablesConfig::alone().in_memory()).start().await.unwrap()
 }
 
 async fn positional() -> Node {
-    Node::builder("a@h").positional_values().start().await.unwrap()
+    Node::builder("a@h")
+        .positional_values()
+        .tables(TablesConfig::alone().in_memory())
+        .start()
+        .await
+        .unwrap()
 }
 
 /// Three voters, of which only the last has `named_values`.
 async fn mixed(world: &World) -> [Node; 3] {
     let [a, b] = world
-        .start(["a@h", "b@h"], async |it| it.tables(LIST).positional_values().start().await)
+        .start(["a@h", "b@h"], async |it| {
+            it.tables(TablesConfig::voters(LIST).in_memory()).positional_values().start().await
+        })
         .await
         .unwrap();
     let [c] = world
-        .start(["c@h"], async |it| it.tables(LIST).named_values().start().await)
+        .start(["c@h"], async |it| {
+            it.tables(TablesConfig::voters(LIST).in_memory()).named_values().start().await
+        })
         .await
         .unwrap();
     until_all_voters_up(&world.nodes()).await;

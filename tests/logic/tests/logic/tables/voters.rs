@@ -108,7 +108,12 @@ fn writes_pause_only_for_an_election_while_all_voters_are_killed_and_replaced() 
 fn a_dead_voter_in_memory_is_replaced() {
     for later_list in [LIST, NEW_LIST] {
         simulate(async move |world| {
-            let [a, b, _, d] = with_dead_voter(&world, LIST.into(), NEW_LIST.into()).await;
+            let [a, b, _, d] = with_dead_voter(
+                &world,
+                TablesConfig::voters(LIST).in_memory(),
+                TablesConfig::voters(NEW_LIST).in_memory(),
+            )
+            .await;
             d.tables().set_voters(NEW_LIST).await.unwrap();
             for (node, name) in [(a, "a"), (b, "b")] {
                 node.shutdown().await;
@@ -200,7 +205,7 @@ fn one_voter_grows_to_three_and_writes_pause_only_for_the_handover() {
 #[test]
 fn a_node_without_a_replica_makes_itself_a_voter() {
     simulate(async |world| {
-        let config = TablesConfig::voters(LIST).replicas_max(3);
+        let config = TablesConfig::voters(LIST).replicas_max(3).in_memory();
         let [_, _, c] = three_voters_with(&world, config.clone()).await;
         put(&c, 1, 1).await;
         let d = start_tables(&world, "d", config).await;
@@ -214,7 +219,12 @@ fn a_node_without_a_replica_makes_itself_a_voter() {
 #[test]
 fn a_bad_change_is_refused_with_its_cause() {
     simulate(async |world| {
-        let [a, b, ..] = with_dead_voter(&world, LIST.into(), LIST.into()).await;
+        let [a, b, ..] = with_dead_voter(
+            &world,
+            TablesConfig::voters(LIST).in_memory(),
+            TablesConfig::voters(LIST).in_memory(),
+        )
+        .await;
         sleep(10 * SECOND).await;
         for list in [&[][..], &["a"], &["a@h", "a@h"]] {
             assert_fails!(a.tables().set_voters(list).await, TableError::BadList(_));
@@ -223,7 +233,7 @@ fn a_bad_change_is_refused_with_its_cause() {
             assert_fails!(a.tables().set_voters(["a@h", missing]).await,
                 TableError::Voters(VotersError::NotConnected(node)) if node.as_str() == missing);
         }
-        let lone = start_tables(&world, "lone", TablesConfig::alone()).await;
+        let lone = start_tables(&world, "lone", TablesConfig::alone().in_memory()).await;
         assert_fails!(lone.tables().set_voters(["lone@h"]).await, TableError::BadList(_));
         let sole = start_tables(&world, "sole", ["sole@h"]).await;
         assert_fails!(sole.tables().set_voters(["sole@h"]).await, TableError::BadList(_));

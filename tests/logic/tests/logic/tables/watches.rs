@@ -10,7 +10,7 @@ use starlings::until;
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{Numbers, numbers};
 use starlings_fixtures::world::{cut_off, heal, three_voters};
-use starlings_fixtures::{DEADLINE, Idle, alone, assert_fails, simulate};
+use starlings_fixtures::{DEADLINE, Idle, alone_with_tables, assert_fails, simulate};
 
 /// Maintains a copy of a range from a watch.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn a_watcher_that_lags_is_told_and_begins_again() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = numbers(&node).await;
     let mirror = node.spawn::<Mirror>(table.clone()).capacity(100).await.unwrap();
     mirror.dawdle().unwrap();
@@ -110,7 +110,7 @@ async fn a_watcher_that_lags_is_told_and_begins_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_ends_with_its_group() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     put(&node, 10, 1).await;
     let mirror = node.spawn::<Mirror>(numbers(&node).await).await.unwrap();
     node.tables().reform().await.unwrap();
@@ -120,7 +120,7 @@ async fn a_watch_ends_with_its_group() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watcher_is_not_left_more_bytes_than_its_bound() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let table = node.open_table::<u8, bytes::Bytes>("long").await.unwrap();
     let (keeps_up, lags) = (
         node.spawn::<Idle>(()).await.unwrap(),

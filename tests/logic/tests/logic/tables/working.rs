@@ -38,7 +38,7 @@ async fn start_on(world: &World, name: &str, store: SimulatedDatabase) -> Node {
 #[test]
 #[ignore = "slow"]
 fn voters_that_are_killed_as_soon_as_the_previous_one_works_keep_their_rows() {
-    for config in [LIST.into(), on_disk(&LIST)] {
+    for config in [TablesConfig::voters(LIST).in_memory(), on_disk(&LIST)] {
         simulate(async |world| {
             let mut nodes = three_voters_with(&world, config.clone()).await;
             put(&nodes[0], 1, 1).await;
@@ -95,7 +95,7 @@ fn the_first_voter_with_a_wrong_list_or_store_does_not_work() {
         for (config, cause) in [
             (on_disk(&["a@h", "b@h", "x@h"]), "x@h has never joined"),
             (on_disk(&["x@h", "y@h", "z@h"]), "other tables"),
-            (TablesConfig::alone(), "other tables"),
+            (TablesConfig::alone().in_memory(), "other tables"),
         ] {
             c.shutdown().await;
             c = start_tables(&world, "c", config).await;
@@ -184,7 +184,7 @@ fn voters_that_have_lost_their_volumes_never_work_with_empty_tables_beside_one_t
 #[ignore = "slow"]
 fn a_node_works_only_once_it_has_a_replica() {
     simulate(async |world| {
-        let config = TablesConfig::voters(LIST).replicas_max(4);
+        let config = TablesConfig::voters(LIST).replicas_max(4).in_memory();
         let [leader, ..] = three_voters_with(&world, config.clone()).await;
         put(&leader, 1, 1).await;
         let old = start_tables(&world, "old", config.clone()).await;
@@ -281,7 +281,7 @@ fn the_database_and_the_raft_group_are_compared_separately() {
             let [node] = started.await.unwrap();
             node
         };
-        let own_tables = || Some(TablesConfig::alone());
+        let own_tables = || Some(TablesConfig::alone().in_memory());
         for node in [start("a@h", own_tables()).await, start("b@h", own_tables()).await] {
             until_working(&node).await;
         }

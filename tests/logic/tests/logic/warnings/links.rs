@@ -62,7 +62,7 @@ impl Customer {
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Ledger;
 
-#[actor(name = "test.linked_ledger", durable = true)]
+#[actor(name = "test.linked_ledger", durable = Strict)]
 impl Ledger {
     fn init() -> Self {
         Self
@@ -228,14 +228,17 @@ async fn actors_that_lose_no_state_through_their_link_are_not_reported() {
 fn a_durable_actor_loses_no_state_through_a_link() {
     seeds(1).run(async |world| {
         let warnings = Warnings::listen();
-        let start = async |builder: NodeBuilder| builder.start().await;
+        let start = async |builder: NodeBuilder| {
+            builder.tables(TablesConfig::alone().in_memory()).start().await
+        };
         let [node] = world.start(["a"], start).await?;
         let ledgers = Keyed::<Ledger>::default().into_child("ledgers");
         Supervisor::one_for_one().child(ledgers).start(&node).await?;
         let ledger = node.keyed::<Ledger>("ledgers").get("acme");
         let exit = node.monitor(&ledger.pid().await?);
 
-        let [other] = world.start(["b"], start).await?;
+        let [other] =
+            world.start(["b"], async |builder: NodeBuilder| builder.start().await).await?;
         let worker = other.spawn::<Customer>(()).await?;
         ledger.follow(worker.any().clone()).await?;
         sleep(Duration::from_secs(1)).await;

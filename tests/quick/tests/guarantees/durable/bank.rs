@@ -50,7 +50,7 @@ pub(crate) struct Announced;
 #[derive(Debug)]
 pub(crate) struct Continued;
 
-#[actor(name = "test.account", durable = true)]
+#[actor(name = "test.account", durable = Strict)]
 impl Account {
     fn init(balance: i64) -> Self {
         Self { balance, notes: Vec::new() }

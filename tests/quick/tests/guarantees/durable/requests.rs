@@ -74,7 +74,7 @@ fn a_request_id_is_refused_if_it_is_invalid_or_comes_with_other_arguments() {
 #[derive(Default, Serialize, Deserialize)]
 struct Brief(u64);
 
-#[actor(name = "test.brief", durable = true, idempotency_secs = 10)]
+#[actor(name = "test.brief", durable = Strict, idempotency_secs = 10)]
 impl Brief {
     #[call]
     fn add(&mut self, reply_bytes: usize) -> (u64, String) {

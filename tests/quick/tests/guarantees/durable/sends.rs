@@ -169,8 +169,10 @@ fn a_singleton_that_could_finish_before_its_delivery_is_refused() {
 fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
     seeds(1).run(async |world| {
         let startup = async |builder: NodeBuilder| {
-            let node =
-                builder.tables(TablesConfig::voters(["a@test"]).replicas_max(1)).start().await?;
+            let node = builder
+                .tables(TablesConfig::voters(["a@test"]).replicas_max(1).in_memory())
+                .start()
+                .await?;
             node.ready().await;
             Fallible::Ok(node)
         };

@@ -14,7 +14,8 @@ use super::common::{Cluster, DAY, Log, QUEUE, simulate, work};
 
 #[tokio::test(start_paused = true)]
 async fn a_single_node_needs_no_configuration() -> Fallible {
-    let node = Node::builder("shop@localhost").start().await?;
+    let node =
+        Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     let log = Log::default();
     log.install(&node);
     let id = node.queue(QUEUE).add(work, (1, Succeed)).await?;

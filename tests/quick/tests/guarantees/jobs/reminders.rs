@@ -252,7 +252,8 @@ fn many_reminders_survive_passivation_a_rolling_restart_and_a_kill_of_all_nodes(
 
 #[tokio::test(start_paused = true)]
 async fn a_reminder_needs_a_declaration_a_lasting_name_and_a_valid_name() -> Fallible {
-    let node = Node::builder("shop@localhost").start().await?;
+    let node =
+        Node::builder("shop@localhost").tables(TablesConfig::alone().in_memory()).start().await?;
     Supervisor::one_for_one().child(spec::<Alarm>(()).cluster_name("alarm")).start(&node).await?;
     let singleton = node.names().get::<Alarm>("alarm");
     let refusal = singleton.set("it".into(), secs(1), 1).await?;

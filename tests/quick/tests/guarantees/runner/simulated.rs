@@ -10,7 +10,9 @@ use tokio::time::sleep;
 use super::shop::{Printer, PrinterMethods as _, shop};
 
 async fn on_voters(builder: NodeBuilder) -> Result<Node, StartError> {
-    shop().start_on(builder.tables(["a@test", "b@test", "c@test"])).await
+    shop()
+        .start_on(builder.tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).in_memory()))
+        .await
 }
 
 #[test]

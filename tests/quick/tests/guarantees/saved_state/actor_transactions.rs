@@ -4,7 +4,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::rows::committed_rows;
 use starlings_fixtures::world::{cut_off, fix_delay, heal, silence, three_voters};
-use starlings_fixtures::{DEADLINE, alone, assert_fails, simulate};
+use starlings_fixtures::{DEADLINE, alone_with_tables, assert_fails, simulate};
 use tokio::time::sleep;
 
 use super::journal::{Journal, JournalMethods as _, start, start_rival, stored};
@@ -14,7 +14,7 @@ use super::ledger::SECOND;
 // saves of the instance, and only while the instance owns the state.
 #[tokio::test(start_paused = true)]
 async fn the_state_and_the_rows_are_committed_together_or_not_at_all() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let (journal, _) = start(&node).await;
     journal.book(1).await.unwrap().unwrap();
     assert_fails!(journal.book(0).await.unwrap(), TableError::Aborted(_));
@@ -50,7 +50,7 @@ fn a_transaction_follows_earlier_saves_and_is_not_merged() {
 // promise: state.transaction
 #[tokio::test(start_paused = true)]
 async fn a_replaced_instance_cannot_commit_even_without_saving() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let (old, _) = start(&node).await;
     let exit = node.monitor(&old);
     let refused = old.mark_slowly(1).send();

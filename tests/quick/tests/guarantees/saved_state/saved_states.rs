@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings::tables::SavedRows;
 use starlings::until;
 use starlings_fixtures::world::{cut_off, heal, silence, start_tables, three_voters};
-use starlings_fixtures::{DEADLINE, alone, assert_fails, simulate};
+use starlings_fixtures::{DEADLINE, alone_with_tables, assert_fails, simulate};
 use tokio::time::sleep;
 
 use super::journal::{Journal, JournalMethods as _, Progress, keyed, start, stored};
@@ -24,7 +24,7 @@ fn keys(rows: Result<SavedRows<Vec<u64>>, TableError>) -> Vec<String> {
 // promise: state.outside
 #[tokio::test(start_paused = true)]
 async fn a_range_lists_the_keys_of_one_kind_in_order() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     start(&node).await.0.add(9).await.unwrap();
     for kind in ["car", "cart", "carts"] {
         supervise(&node, keyed(kind)).await;
@@ -50,7 +50,7 @@ async fn a_range_lists_the_keys_of_one_kind_in_order() {
 // promise: state.outside
 #[tokio::test(start_paused = true)]
 async fn reading_starts_no_actor_and_takes_no_state_over() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     supervise(&node, keyed("carts")).await;
     let carts = node.keyed::<Journal>("carts");
     let alice = carts.via("alice").pid().await.unwrap();
@@ -63,7 +63,7 @@ async fn reading_starts_no_actor_and_takes_no_state_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wrong_type_and_an_empty_kind_are_errors() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     supervise(&node, keyed("carts")).await;
     add(&node, "carts", "alice", 1).await;
     add(&node, "carts", "bob", 1).await;
@@ -134,7 +134,7 @@ fn an_instance_whose_state_was_removed_restarts_empty() {
 #[tokio::test(start_paused = true)]
 async fn a_running_handler_cannot_write_a_removed_state_back() {
     for has_state in [true, false] {
-        let node = alone().await;
+        let node = alone_with_tables().await;
         let (journal, _) = start(&node).await;
         if has_state {
             journal.add(1).await.unwrap();

@@ -7,7 +7,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::voters::numbers;
 use starlings_fixtures::world::{cut_off, heal, silence, spawn_all, three_voters};
-use starlings_fixtures::{DEADLINE, alone, simulate};
+use starlings_fixtures::{DEADLINE, alone_with_tables, simulate};
 use tokio::time::sleep;
 
 use super::ledger::{Ledger, LedgerMethods as _, SECOND, count_owner_rows, keyed, supervise};
@@ -82,7 +82,7 @@ fn a_save_outlasts_a_short_outage_and_fails_in_a_long_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_that_was_only_read_leaves_no_row() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     supervise(&node, Keyed::<Ledger>::by(|_| None).idle(SECOND).into_child("ledgers")).await;
     let ledgers = node.keyed::<Ledger>("ledgers");
     ledgers.via("read").call(|it| it.entries()).await.unwrap();
@@ -210,7 +210,7 @@ fn all_actors_of_a_node_can_save_when_it_shuts_down() {
 
 #[tokio::test(start_paused = true)]
 async fn an_instance_that_cannot_read_the_state_does_not_take_it_over() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let ledger = start(&node).await;
     ledger.add(1).await.unwrap().unwrap();
     node.names().unregister("ledger").await.unwrap();

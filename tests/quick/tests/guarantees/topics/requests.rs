@@ -6,11 +6,9 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
-use starlings_fixtures::DEADLINE;
+use starlings_fixtures::{DEADLINE, alone_with_tables};
 use starlings_pubsub::prelude::*;
 use tokio::time::{sleep, timeout};
-
-use super::common::alone;
 
 /// Opens one stream of each kind.
 async fn streams(node: &Node) -> [BoxStream<'static, ()>; 4] {
@@ -62,7 +60,7 @@ impl Holder {
 
 #[tokio::test(start_paused = true)]
 async fn waiting_streams_end_and_so_do_later_ones_while_the_node_keeps_running() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let readers = streams(&node).await.map(|stream| tokio::spawn(stream.count()));
     sleep(Duration::from_secs(1)).await;
     assert!(readers.iter().all(|reader| !reader.is_finished()));
@@ -79,7 +77,7 @@ async fn waiting_streams_end_and_so_do_later_ones_while_the_node_keeps_running()
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_ends_for_the_task_that_has_polled_it_last() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let mut events = node.topic::<u32>("topic").unwrap().subscribe().unwrap();
     assert!(timeout(Duration::from_secs(1), events.next()).await.is_err());
     let reader = tokio::spawn(events.count());
@@ -90,7 +88,7 @@ async fn a_stream_ends_for_the_task_that_has_polled_it_last() {
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_an_actor_or_its_task_reads_continue() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let holder = node.spawn::<Holder>(()).await.unwrap();
     node.end_requests();
     streams(&node).await.into_iter().for_each(|stream| holder.attach(stream).unwrap());
@@ -104,7 +102,7 @@ async fn streams_that_an_actor_or_its_task_reads_continue() {
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_a_task_or_blocking_work_of_the_node_reads_continue() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let subscribe = || node.topic::<u32>("topic").unwrap().subscribe().unwrap();
     let (in_task, mut in_thread) = (subscribe(), subscribe());
     node.end_requests();
@@ -115,7 +113,7 @@ async fn streams_that_a_task_or_blocking_work_of_the_node_reads_continue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_plain_shutdown_delivers_what_was_published_before_it() {
-    let node = alone().await;
+    let node = alone_with_tables().await;
     let topic = node.topic::<u32>("topic").unwrap();
     let events = topic.subscribe().unwrap();
     topic.publish(1).unwrap();
