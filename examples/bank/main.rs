@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
-use starlings::{NodeExt as _, until};
+use starlings::{NodeExt as _, tables::TablesConfig, until};
 
 use branch::{Answer, Branch};
 use ledger::{ACCOUNTS, DEPOSIT, Ledger, VOTERS};

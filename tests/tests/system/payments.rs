@@ -26,6 +26,8 @@ struct Account {
     balance: i64,
     paid: Vec<RequestId>,
     received: Vec<RequestId>,
+    /// How many reminders it has. Closing the account would cancel them.
+    orders_count: u32,
 }
 
 /// The value of a reminder.
@@ -46,7 +48,8 @@ impl Account {
     }
 
     #[call]
-    fn pay_later(&self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {
+    fn pay_later(&mut self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {
+        self.orders_count += 1;
         let delay = Duration::from_secs(id as u64 % 5);
         cx.enqueue(cx.remind(&id.to_string(), delay, &Order { id, to, amount }));
     }
@@ -54,12 +57,17 @@ impl Account {
     #[call]
     fn due(&mut self, reminder: Reminder, cx: &mut Cx<Self>) {
         let Order { id, to, amount } = reminder.read().unwrap();
+        self.orders_count -= 1;
         self.pay(id, to.bind(cx.node()), amount, cx);
     }
 
     #[call]
     fn pay_and_close(&mut self, id: RequestId, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) {
         self.pay(id, to.clone(), amount, cx);
+        if self.orders_count > 0 {
+            return;
+        }
+
         cx.send(&to).inherit(std::mem::take(self));
         cx.clear_state();
         if id.is_multiple_of(2) {

@@ -143,7 +143,7 @@ async fn check_commits(node: &Node, count: u64) -> Fallible {
 }
 
 #[test]
-fn the_error_of_a_call_commits_and_that_of_a_sent_cast_keeps_the_message_stored() {
+fn the_error_of_a_call_rolls_back_and_that_of_a_sent_cast_keeps_the_message_stored() {
     on_one(children, async |_, node| {
         count_events(&node)?;
         let [busy, other] = ["k", "other"].map(|key| node.keyed::<Busy>("busy").get(key));
@@ -153,10 +153,10 @@ fn the_error_of_a_call_commits_and_that_of_a_sent_cast_keeps_the_message_stored(
         busy.work_unasked(Ending::Err)?;
         other.relay(busy.clone(), Ending::Err).await?;
         other.relay(busy.clone(), Ending::Ok).await?;
-        check_commits(&node, 2).await?;
+        check_commits(&node, 1).await?;
         let [message] = &*node.undelivered::<Busy>("busy", 10).await? else { panic!() };
         assert!(message.error.contains("declined") && message.discard().await?);
-        check_commits(&node, 3).await?;
+        check_commits(&node, 2).await?;
         assert_eq!(busy.pid().await?, pid);
         Ok(())
     });
