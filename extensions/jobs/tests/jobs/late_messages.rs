@@ -33,7 +33,12 @@ async fn export(_job: Job, node: &Node) {
 }
 
 async fn start(drain_time: Duration, count: &Arc<AtomicU32>) -> Node {
-    let node = Node::builder("a@h").drain_within(drain_time).start().await.unwrap();
+    let node = Node::builder("a@h")
+        .drain_within(drain_time)
+        .tables(TablesConfig::alone().in_memory())
+        .start()
+        .await
+        .unwrap();
     supervise(&node, spec::<Archive>(Arc::clone(count)).name("archive")).await;
     supervise(&node, Queue::new("exports").into_child()).await;
     supervise(&node, Worker::of("exports").job(export).into_child()).await;

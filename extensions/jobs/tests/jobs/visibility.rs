@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::prelude::*;

@@ -80,7 +80,7 @@ fn a_database_grants_locks_but_gives_its_node_no_tables() {
         let database = world.database();
         let start = async move |builder: NodeBuilder| builder.store(database.clone()).start().await;
         let [node] = world.start(["a"], start).await.unwrap();
-        node.lock(["import"]).await.unwrap();
+        node.lock(["import"]).await.unwrap().unlock().await.unwrap();
         assert_names(node.open_table::<u8, u8>("prices").await, "call `tables` on its builder too");
     });
 }
@@ -104,7 +104,7 @@ async fn a_read_past_tx_fails_the_transaction_even_if_the_closure_ignores_the_er
     index.build().await.unwrap();
     table.put(&1, &10).await.unwrap();
 
-    let reads: [&dyn Fn() -> Result<(), TableError>; 5] = [
+    let reads: [&(dyn Fn() -> Result<(), TableError> + Sync); 5] = [
         &|| table.get(&1).map(drop),
         &|| table.range(..).map(drop),
         &|| table.snapshot().map(drop),
