@@ -70,7 +70,7 @@ pub async fn stop(node: &Node, via: &NodeId, key: &KeyAddress) -> Result<bool, C
     ask(node, via, wire::STOP, key, KEY_WAIT_MAX).await
 }
 
-/// Has `target` call [`evacuate_keys`](crate::Evacuate::evacuate_keys). Returns whether it hosts any kind.
+/// Has `target` call [`Node::evacuate_children`] and [`evacuate_keys`](crate::Evacuate::evacuate_keys). Returns whether it hosts any kind.
 ///
 /// # Errors
 /// Any [`ControlError`]. The request is safe to repeat.
@@ -78,12 +78,23 @@ pub async fn evacuate(node: &Node, target: &NodeId) -> Result<bool, ControlError
     ask(node, target, wire::EVACUATE, &(), EVACUATION_WAIT_MAX).await
 }
 
-/// Has `target` call [`resume_keys`](crate::Evacuate::resume_keys). Returns whether it hosts any kind.
+/// Has `target` call [`Node::resume_children`] and [`resume_keys`](crate::Evacuate::resume_keys). Returns whether it hosts any kind.
 ///
 /// # Errors
 /// Any [`ControlError`]. The request is safe to repeat.
 pub async fn resume(node: &Node, target: &NodeId) -> Result<bool, ControlError> {
     ask(node, target, wire::RESUME, &(), Duration::ZERO).await
+}
+
+/// Returns [`Node::placed_children`] of `target`.
+///
+/// # Errors
+/// Any [`ControlError`].
+pub async fn placed_children(
+    node: &Node,
+    target: &NodeId,
+) -> Result<Vec<(String, u64)>, ControlError> {
+    ask(node, target, wire::CHILDREN, &(), Duration::ZERO).await
 }
 
 /// `work_time` is how long the asked node may work before it answers.

@@ -194,10 +194,10 @@ pub enum SpawnError {
     /// The session with the target node was lost, or could not be established.
     #[error("no connection to {0}")]
     NoConnection(NodeId),
-    /// The outgoing queue to the target node is full, or this node has reached its limit of actors on that node
-    /// (`PeerLimits`).
+    /// The target node has no free place for the type (`spawnable_up_to`), the outgoing queue to it is full, or this node has
+    /// reached its limit of actors there (`PeerLimits`). Nothing was started.
     #[error(
-        "overloaded: the send queue to the target node is full, or that node's `peer_limits` allow no more actors from this node"
+        "overloaded: the target node has no free place for this actor type (`spawnable_up_to`), the send queue to it is full, or its `peer_limits` allow no more actors from this node; nothing was started"
     )]
     Overloaded,
     /// `init` did not finish in time. The child is killed if the timeout expired on its own node.
@@ -218,6 +218,12 @@ pub enum SpawnError {
 }
 
 impl SpawnError {
+    /// Whether nothing was started, and the cause may pass by itself, so that the same spawn can be tried again later.
+    #[must_use]
+    pub fn is_retry_safe(&self) -> bool {
+        matches!(self, Self::Overloaded | Self::NoPlace { .. })
+    }
+
     /// Whether this stands for a message to an id that no resident has.
     #[doc(hidden)]
     #[must_use]

@@ -147,6 +147,11 @@ pub fn envelopes(
         Header::ParentExited { call, from: 1, reason: ExitReason::Killed },
         Header::AwaitExit { call, to: 1 },
         Header::AwaitStart { call, to: 1 },
+        Header::Places {
+            type_name: "fuzz.counter".to_owned(),
+            notice: crate::proto::places::PlaceNotice::Offered,
+        },
+        Header::Evacuation { state: wire::Evacuation(1), call: Some(call) },
         Header::Versions {
             methods: vec![wire::MethodVersion {
                 key: MethodKey([1; 8]),

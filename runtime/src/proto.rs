@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 pub(crate) mod lease;
 pub(crate) mod links;
+pub(crate) mod places;
 #[cfg(test)]
 mod random;
 pub(crate) mod retry;

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::wire::{
-    self, CHECKPOINT, Declined, EVACUATE, KeyAddress, LastCheckpoint, OPEN, RESUME, STOP,
+    self, CHECKPOINT, CHILDREN, Declined, EVACUATE, KeyAddress, LastCheckpoint, OPEN, RESUME, STOP,
 };
 use super::{EVACUATION_WAIT_MAX, KEY_WAIT_MAX};
 use crate::error::KeyedError;
@@ -63,8 +63,12 @@ pub(super) async fn answer(node: &Node, from: &NodeId, question: &[u8]) -> Bytes
         encode(EVACUATE, &evacuate(node).await.map(|()| is_host(node)))
     } else if wire::read::<()>(question, RESUME).is_some() {
         log("resume", None);
+        node.resume_children();
         node.resume_keys();
         encode(RESUME, &Ok(is_host(node)))
+    } else if wire::read::<()>(question, CHILDREN).is_some() {
+        let children = node.placed_children().into_iter().map(|(name, count)| (name, count as u64));
+        encode(CHILDREN, &Ok(children.collect::<Vec<_>>()))
     } else {
         Bytes::new()
     }
@@ -133,11 +137,16 @@ async fn stop(node: &Node, key: &KeyAddress) -> Result<bool, Declined> {
 
 async fn evacuate(node: &Node) -> Result<(), Declined> {
     let name = node.name();
-    match timeout(EVACUATION_WAIT_MAX, node.evacuate_keys()).await {
+    // Children come first, so that a resident which moves does not place its new ones on this node.
+    let both = async {
+        node.evacuate_children().await;
+        node.evacuate_keys().await
+    };
+    match timeout(EVACUATION_WAIT_MAX, both).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(KeyedError::Unavailable(kind))) => {
             let why = format!(
-                "{name} keeps hosting {kind:?}, because no other node takes those actors, or `resume` has cancelled the evacuation; other keyed actor types may have left, and `resume` takes them back"
+                "{name} keeps hosting {kind:?}, because no other node takes those actors, or `resume` has cancelled the evacuation; children and other keyed actor types may have left, and `resume` lets the node take them again"
             );
             Err(Declined::new("Unavailable", why))
         }

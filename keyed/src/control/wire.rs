@@ -25,6 +25,9 @@ pub(super) const EVACUATE: u32 = 4;
 /// Undoes [`EVACUATE`], and has the same fields.
 pub(super) const RESUME: u32 = 5;
 
+/// Asks which placed children the node runs. The question has no fields, and the answer lists their types and counts.
+pub(super) const CHILDREN: u32 = 6;
+
 /// A keyed actor or a resident. It is written as `KIND/ID`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyAddress {
@@ -97,7 +100,7 @@ mod tests {
 
     #[test]
     fn questions_and_answers_have_their_bytes() {
-        assert_eq!([OPEN, CHECKPOINT, STOP, EVACUATE, RESUME], [1, 2, 3, 4, 5]);
+        assert_eq!([OPEN, CHECKPOINT, STOP, EVACUATE, RESUME, CHILDREN], [1, 2, 3, 4, 5, 6]);
         assert_eq!(encode(&KeyAddress::parse("a/b/").unwrap()), [1, b'a', 2, b'b', b'/']);
         assert_eq!(encode(&Err::<(), _>(Declined::new("c", "d"))), [1, 1, b'c', 1, b'd']);
 

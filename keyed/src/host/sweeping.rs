@@ -37,6 +37,7 @@ impl Host {
     pub(super) fn sweep(&mut self, &Sweep(step): &Sweep, cx: &Cx<Self>) {
         for shard in (step..self.rules.shape.slots).step_by(STEPS.into()) {
             self.table.shrink(shard);
+            self.sweep_parents(shard);
             if self.table.stage(shard) == Stage::Open {
                 self.sweep_shard(shard, cx);
                 self.refresh_kept_of(shard, cx);

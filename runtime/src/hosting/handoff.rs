@@ -11,6 +11,7 @@
 //! delivered to the actor as an event, or returned to the service.
 
 mod casts;
+mod children;
 mod exiting;
 mod idle;
 mod starting;
@@ -81,6 +82,8 @@ struct State {
     is_superseded: bool,
     /// Whether the instance has finished its work. This is provisional until it has exited.
     has_finished: bool,
+    /// See [`Handoff::report_next_child`].
+    reports_next_child: bool,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.

@@ -27,6 +27,8 @@ pub enum Notice {
     Settled(Arc<str>),
     /// The instance passivates itself, and exits as soon as it owes no replies.
     Passivating(Arc<str>),
+    /// The instance has got a child: see [`Handoff::report_next_child`].
+    HasChildren(Arc<str>),
 }
 
 /// The settings of a hosted instance.

@@ -5,13 +5,16 @@
 //!   `ParentExited`, it waits until they have exited with it.
 //! - Messages to a name or a group wait while a supervisor restarts its actor. `ChildName`, `ChildRemoved` and
 //!   `IsGroupSupervised` let the nodes learn which names and groups have a supervisor.
+//! - With `Places`, the nodes agree which of them gets a free place for a child.
 
 use super::SessionIngress;
 use crate::actor::exit_notices::report_drained;
 use crate::locator::GroupId;
+use crate::proto::places::PlaceNotice;
 use crate::reason::ExitReason;
 use crate::remote::reserved_names::NameChange;
 use crate::remote::wire::CallRef;
+use crate::supervisor::places::Places;
 
 impl SessionIngress {
     pub(super) fn on_await_start(&self, to: u64, call: CallRef) {
@@ -33,6 +36,12 @@ impl SessionIngress {
 
     pub(super) fn on_child_name(&self, name: String, change: NameChange) {
         self.peer.on_child_name(&self.node, name, change);
+    }
+
+    pub(super) fn on_places(&self, type_name: &str, notice: PlaceNotice) {
+        if let Some(places) = Places::find(&self.node) {
+            places.on_notice(type_name, self.peer.instance().node.clone(), notice);
+        }
     }
 
     pub(super) fn on_child_removed(&self, name: &str) {

@@ -1,6 +1,6 @@
 //! What the kernel asks of the layers above it. `startup` gives every node the same implementations.
 //!
-//! Stops, checks for idleness and changes of sessions use the ports. Sending and delivering a message never does.
+//! Stops, checks for idleness, limited spawns and changes of sessions use the ports. Sending and delivering a message never does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,11 @@ use tokio::time::Instant;
 use crate::actor::cell::AnyCell;
 use crate::actor::lifecycle::Core;
 use crate::node::Node;
+use crate::node::room::HeldPlace;
 use crate::pid::AnyPid;
 use crate::remote::peer::Peer;
 use crate::scheduling::BoxFuture;
+use crate::spawn::Options;
 
 pub(crate) struct Ports {
     pub(crate) routing: &'static dyn RoutingPort,
@@ -43,6 +45,20 @@ pub(crate) trait SupervisorPort: Sync {
 
     /// Whether this is a local supervisor, and neither it nor one above it has begun to stop its children.
     fn is_running(&self, node: &Node, supervisor: &AnyPid) -> bool;
+
+    /// Whether a supervisor of owned children has any, whether or not they are running.
+    fn has_children(&self, node: &Node, supervisor: &AnyPid) -> bool;
+
+    /// Takes one of this node's places for a type that has a limit. Returns `None` if there is none for this spawn.
+    fn take_place(
+        &self,
+        node: &Node,
+        type_name: &'static str,
+        options: &Options,
+    ) -> Option<HeldPlace>;
+
+    /// Called when a session has opened, and when it has closed but is still installed in `peer`.
+    fn on_session_changed(&self, node: &Node, peer: &Arc<Peer>, is_up: bool);
 }
 
 /// The shutdown of a node.

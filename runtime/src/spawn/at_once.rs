@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Destination, Options, Spawn};
 use crate::actor::Actor;
-use crate::actor::cell::ActorCell;
+use crate::actor::cell::{ActorCell, type_name};
 use crate::actor::lifecycle::Core;
 use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::error::SpawnError;
@@ -30,13 +30,15 @@ impl<A: Actor> Spawn<A> {
         let refusal = if let Err(error) = options.settle_parent(&node, parent) {
             options.parent = None;
             Some(error)
-        } else if let Some(Destination { node: peer, .. }) = destination
-            && peer != *node.name()
+        } else if let Some(Destination { node: peer, .. }) = &destination
+            && peer != node.name()
         {
             let why = format!("a spawn on another node, here {peer}, must be awaited");
             Some(SpawnError::BadArguments(why))
         } else if node.is_closing() && !node.starts_while_closing(&options) {
             Some(SpawnError::ShuttingDown)
+        } else if destination.is_some() {
+            node.take_place(type_name::<A>(), &mut options).err()
         } else {
             None
         };

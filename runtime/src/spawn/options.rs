@@ -14,6 +14,7 @@ use crate::error::SpawnError;
 use crate::hosting::handoff::Handoff;
 use crate::lazy::{LazyBox, Unset};
 use crate::node::Node;
+use crate::node::room::HeldPlace;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Restart, Shutdown};
 
@@ -54,6 +55,8 @@ pub(crate) struct Options {
     /// Set for a keyed actor.
     pub(crate) handoff: Option<Arc<Handoff>>,
     pub(crate) before_init: Option<BeforeInit>,
+    /// Set if the node limits the actors of this type.
+    pub(crate) place: Option<HeldPlace>,
 }
 
 /// See [`Spawn::before_init`](super::Spawn::before_init).
@@ -94,6 +97,7 @@ impl Unset for Options {
         awaited: None,
         handoff: None,
         before_init: None,
+        place: None,
     };
 }
 

@@ -35,6 +35,10 @@ pub(super) struct Branch {
     leaving: Mutex<Vec<Reservation>>,
     is_stopping: AtomicBool,
     has_given_up: AtomicBool,
+    /// Whether the supervisor has ever had a child that may run on another node.
+    has_placements: AtomicBool,
+    /// Whether a supervisor of owned children has any.
+    has_children: AtomicBool,
 }
 
 /// The nearest supervisor among the ancestors.
@@ -71,6 +75,8 @@ impl Branch {
             leaving: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             has_given_up: AtomicBool::new(false),
+            has_placements: AtomicBool::new(false),
+            has_children: AtomicBool::new(false),
         });
 
         branches.0.lock().insert(branch.reports.supervisor().serial(), Arc::downgrade(&branch));
@@ -85,6 +91,31 @@ impl Branch {
 
         let branches = node.find_extension::<Branches>()?;
         branches.0.lock().get(&supervisor.serial())?.upgrade()
+    }
+
+    /// Returns the branches of the local supervisors that an evacuation may concern.
+    pub(super) fn all_with_placements(node: &Node) -> Vec<Arc<Self>> {
+        let Some(branches) = node.find_extension::<Branches>() else { return Vec::new() };
+        // A branch must not be dropped under the lock.
+        let mut all = Vec::from_iter(branches.0.lock().values().filter_map(Weak::upgrade));
+        all.retain(|branch| branch.has_placements.load(Ordering::SeqCst));
+        all
+    }
+
+    pub(super) const fn reports(&self) -> &Reports {
+        &self.reports
+    }
+
+    pub(super) fn note_placement(&self) {
+        self.has_placements.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn set_has_children(&self, has_children: bool) {
+        self.has_children.store(has_children, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_children(&self) -> bool {
+        self.has_children.load(Ordering::Relaxed)
     }
 
     pub(super) fn take_left(&self) -> Vec<Left> {

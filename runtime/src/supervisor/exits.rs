@@ -2,6 +2,7 @@
 
 use tokio::time::Instant;
 
+use super::child::ChildSpec;
 use super::journal::record_in_journal;
 use super::{Supervisor, owner};
 use crate::actor::context::Cx;
@@ -23,6 +24,14 @@ pub(super) fn has_stopped_with_node(pid: &AnyPid, reason: &ExitReason) -> bool {
     // If the session has ended since, the kill may have been part of that node's shutdown.
     let is_unclear = *reason == ExitReason::Killed && !pid.is_local() && !pid.home().has_session();
     is_unclear || pid.has_exited_with_node(reason)
+}
+
+/// Whether the node of a remote child has shut down gracefully, and has closed the session before the child's exit arrived.
+pub(super) fn has_left_in_order(pid: &AnyPid) -> bool {
+    !pid.is_local()
+        && pid.is_on_stopping_node()
+        && !pid.is_on_dead_node()
+        && !pid.home().has_session()
 }
 
 impl Supervisor {
@@ -109,8 +118,7 @@ impl Supervisor {
         }
 
         // Copy the id first, because the exit may remove the child's record.
-        let significant_id =
-            if self.rules.is_owned && spec.significant { Some(spec.id.clone()) } else { None };
+        let significant_id = self.id_if_owner_stops_with(spec);
         self.handle_input(Input::Exited { pid, reason: reason.clone() }, cx);
 
         if self.driver.state.wants(key) {
@@ -127,6 +135,11 @@ impl Supervisor {
         {
             owner::stop_with_child(&child, reason, cx);
         }
+    }
+
+    /// Returns the child's id, if an actor owns it and stops when it has finished.
+    pub(super) fn id_if_owner_stops_with(&self, spec: &ChildSpec) -> Option<String> {
+        if self.rules.is_owned && spec.significant { Some(spec.id.clone()) } else { None }
     }
 
     /// Returns the remedy if normal exits have contributed to the recent restarts.

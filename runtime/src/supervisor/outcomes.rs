@@ -33,6 +33,7 @@ impl Supervisor {
 
         let Input::StartFailed { error, explanation, .. } = report else {
             record.setbacks = None;
+            record.search = None;
             if let Input::Started { pid, .. } = report {
                 record.has_started = true;
                 record.previous = if pid.is_local() {
@@ -49,6 +50,9 @@ impl Supervisor {
             return None;
         };
 
+        if let Some(search) = &mut record.search {
+            search.note_failed_start();
+        }
         let setbacks = record.setbacks.get_or_insert_default();
         let panic = setbacks.panic.take();
         let is_taken = record.spec.is_cluster_name_taken(error);

@@ -1,13 +1,15 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
+use std::any::TypeId;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::child::{ChildSpec, spec};
-use super::{StartChildError, Supervisor, send_event};
-use crate::actor::Actor;
+use super::child::{ChildSpec, spec, spec_on};
+use super::placement::Placement;
+use super::{ChildExited, StartChildError, Supervisor, send_event};
 use crate::actor::activity::Activity;
 use crate::actor::context::Cx;
+use crate::actor::{Actor, Spawnable};
 use crate::compile_errors::CloneAndSync;
 use crate::drain::unit::Drained;
 use crate::links::signal::Signal;
@@ -33,6 +35,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
     /// more restarts than [`Cx::children_intensity`] allows, all of them are stopped, and this actor exits with an error.
+    /// To learn how each child has ended, handle the event [`ChildExited`].
     ///
     /// This actor handles no message while it awaits the start, so the child's `init` must not call it: the node would
     /// report a deadlock, and the start would fail at its timeout with an error that names the cycle. If a child calls its
@@ -59,7 +62,38 @@ impl<A: Actor> Cx<A> {
         Ok(child)
     }
 
-    /// Like [`Cx::child`], for any spec: one from [`spec_once`](crate::spec_once) or [`spec_on`](crate::spec_on), or a whole
+    /// Like [`Cx::child`], but the child runs on the node that `placement` chooses, and is restarted elsewhere if that node is
+    /// lost.
+    ///
+    /// This returns when the child has started, or at once if all suitable nodes are full or evacuated. The child is then
+    /// *pending*, and starts when a place is free. Casts through the `Ref` wait for it, and calls wait until their timeout.
+    ///
+    /// # Errors
+    /// `Failed` if no connected node could run the child. Otherwise the same as for [`Cx::child`], except that a failed `init`
+    /// is reported by [`ChildExited`] if the child was pending, or has [attempts](ChildSpec::attempts) left.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped after its first poll, the child is still started.
+    ///
+    /// # Examples
+    ///
+    #[cfg_attr(not(doctest), doc = include_str!("../examples/child_on.md"))]
+    #[doc(alias("remote child", "remote deployment"))]
+    pub async fn child_on<B: Referable + Spawnable>(
+        &mut self,
+        placement: Placement,
+        args: B::Args,
+        with: impl FnOnce(ChildSpec) -> ChildSpec,
+    ) -> Result<Ref<B>, StartChildError>
+    where
+        B::Args: Clone + Sync,
+    {
+        let (spec, child) = with(spec_on::<B>(placement, args)).with_ref(self.node());
+        self.start_child(spec).await?;
+        Ok(child)
+    }
+
+    /// Like [`Cx::child`] and [`Cx::child_on`], for any spec, such as one from [`spec_once`](crate::spec_once), or a whole
     /// supervisor. Returns the pid of the first instance. If a [significant](ChildSpec::significant) child exits by itself and
     /// is not restarted, this actor stops too: with the same reason after `Normal` or `Shutdown`, and otherwise with an error.
     ///
@@ -85,6 +119,7 @@ impl<A: Actor> Cx<A> {
 
         let mut spec = Supervisor::dynamic();
         spec.rules.is_owned = true;
+        spec.reports_ends = A::handles_event(TypeId::of::<ChildExited>());
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
 
         let serial = NonZeroU64::new(supervisor.any().serial());

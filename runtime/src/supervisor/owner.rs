@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{PendingReply, Supervisor, send_event};
+use super::{ChildInfo, PendingReply, Supervisor, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
 use crate::call::reply::Reply;
@@ -15,7 +15,12 @@ use crate::routing::reference::{Ref, Referable, Target};
 #[derive(Debug)]
 pub(super) enum Command {
     SetIntensity(Intensity),
-    StopChild { target: Target, reply: Reply<Result<(), ChildError>> },
+    StopChild {
+        target: Target,
+        reply: Reply<Result<(), ChildError>>,
+    },
+    /// See [`Pid::children_by_id`].
+    ListChildren(Reply<Vec<ChildInfo>>),
 }
 
 /// # Managing supervised children
@@ -64,6 +69,7 @@ impl Supervisor {
                 self.rules.set_intensity(intensity);
                 self.driver.state.set_intensity(intensity);
             }
+            Command::ListChildren(reply) => reply.send(self.infos_by_id()),
             Command::StopChild { target, reply } => {
                 let Some(key) = self.branch.addresses.find(&target) else {
                     return reply.send(Ok(()));

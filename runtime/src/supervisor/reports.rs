@@ -12,12 +12,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
+use super::evacuation::Moves;
+use super::places::{Offer, Wish};
 use super::{Supervisor, send_event};
 use crate::actor::context::Cx;
-use crate::actor::events::Info;
+use crate::actor::events::{Down, Info};
 use crate::error::SpawnError;
+use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Shutdown, StopInput};
 use crate::reason::ExitReason;
@@ -34,7 +37,15 @@ pub(super) enum Report {
     /// A child that must stop has handled its last messages.
     ReadyToStop { key: ChildKey, pid: AnyPid, shutdown: Shutdown },
     /// A child that is being stopped has exited.
+    Down(Down),
+    /// The supervisor waits no longer for a child that is being stopped.
     Exited(AnyPid),
+    /// A start has found no node with room.
+    NoRoom(ChildKey, Wish),
+    /// A child has left the queue for places, and must look for a node again.
+    Woken(ChildKey, Option<Offer>),
+    /// A node is evacuated, and waits for the answer.
+    Evacuated(NodeId, oneshot::Sender<Moves>),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
     /// The peers have acknowledged the candidacy for a child's cluster name, or the wait for them has ended.
@@ -52,6 +63,13 @@ impl Supervisor {
                 Report::ReadyToStop { key, pid, shutdown } => {
                     self.stop_child_now(key, pid, shutdown, cx);
                 }
+                Report::Down(down) => {
+                    self.note_stop_reason(&down, cx);
+                    self.handle_stop_input(StopInput::Exited(down.pid), cx);
+                }
+                Report::NoRoom(key, wish) => self.on_no_room(key, wish, cx),
+                Report::Woken(key, offer) => self.on_woken(key, offer, cx),
+                Report::Evacuated(host, answer) => drop(answer.send(self.move_off(&host, cx))),
                 Report::Exited(pid) => self.handle_stop_input(StopInput::Exited(pid), cx),
                 Report::OwnerChanged(key) => self.on_singleton_owner_changed(key, cx),
                 Report::Introduced(key) => self.on_introduced(key, cx),
@@ -65,12 +83,12 @@ impl Supervisor {
     /// Whether nothing depends on the next start. Its report is then deferred, which saves a wake-up for each restart.
     pub(super) fn is_wake_up_deferrable(&self) -> bool {
         let Some(key) = self.driver.state.deferrable_start() else { return false };
-        !self.start_affects_singletons(key) && !self.start_releases_addresses(key)
+        !self.start_affects_singletons(key) && !self.start_ends_claims(key)
     }
 }
 
-/// The report queue of one supervisor. It holds at most one report for each start or stop in progress, and one for each
-/// change of a name's owner.
+/// The report queue of one supervisor. It holds at most one report for each start or stop in progress, for each child
+/// that waits for a place, for each change of a name's owner, and for each round of an evacuation.
 #[derive(Clone)]
 pub(super) struct Reports {
     supervisor: AnyPid,

@@ -52,6 +52,7 @@ impl ChildSpec {
             shutdown,
             significant,
             may_start_pending,
+            attempts,
             backoff,
             handover,
             placement,
@@ -66,6 +67,7 @@ impl ChildSpec {
             // A spec that is a supervisor's has no `encode`.
             is_supervisor: _,
             // These are used only on this node.
+            has_own_restart: _,
             durable_type: _,
             awaited: _,
         } = self;
@@ -84,6 +86,9 @@ impl ChildSpec {
         }
         if *may_start_pending {
             return Err(refuse("remove `may_start_pending`"));
+        }
+        if attempts.is_some() {
+            return Err(refuse("remove `attempts`"));
         }
         if !refs.is_empty() {
             return Err(refuse("remove `with_ref`"));

@@ -20,6 +20,8 @@ pub struct SupervisorSpec {
     pub(super) name: Option<String>,
     pub(super) rules: Rules,
     pub(super) children: Vec<ChildSpec>,
+    /// Whether the supervisor's owner has a handler for [`ChildExited`](super::ChildExited).
+    pub(super) reports_ends: bool,
 }
 
 impl SupervisorSpec {
@@ -64,7 +66,7 @@ impl SupervisorSpec {
             auto_shutdown,
             children_max: None,
         };
-        Self { name: None, rules, children: Vec::new() }
+        Self { name: None, rules, children: Vec::new(), reports_ends: false }
     }
 
     /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.
@@ -73,8 +75,8 @@ impl SupervisorSpec {
     /// at the first failure that needs one.
     ///
     /// The loss or lack of a node, and a taken cluster name, never count: the child is *pending*, and is retried. The
-    /// default limit also ignores every restart of a child with a backoff, and the failed restarts of a child with a
-    /// placement or a cluster name. A limit that you set counts those too, so that a lasting outage escalates.
+    /// default limit also ignores every restart of a child with a backoff or a limit of attempts, and the failed
+    /// restarts of a child with a placement or a cluster name. A limit that you set counts those too, so that a lasting outage escalates.
     #[must_use]
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.rules.set_intensity(Intensity { restarts, period });

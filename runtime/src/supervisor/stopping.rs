@@ -58,7 +58,7 @@ impl Supervisor {
         let reports = &self.reports;
         let listener = self.listener.get_or_insert_with(|| {
             let reports = reports.clone();
-            DownListener::new(cx.node(), move |down| reports.push(Report::Exited(down.pid)))
+            DownListener::new(cx.node(), move |down| reports.push(Report::Down(down)))
         });
 
         if let Shutdown::After(time) = shutdown
@@ -72,9 +72,11 @@ impl Supervisor {
     }
 
     /// Asks a child to stop. An owned child is drained instead, since its mailbox holds work that its owner has accepted.
-    /// So is a remote child while this node is draining, because the node's drain covers only local actors.
+    /// So is a remote child while this node is draining, because the node's drain covers only local actors. So is a
+    /// child that moves off an evacuated node.
     fn ask_to_stop(&self, pid: AnyPid, cx: &Cx<Self>) {
-        if !self.drains_children && (pid.is_local() || !cx.node().is_draining()) {
+        let drains = self.drains_children || self.driver.state.is_moving(&pid);
+        if !drains && (pid.is_local() || !cx.node().is_draining()) {
             return cx.node().stop(&pid, ExitReason::Shutdown);
         }
 
@@ -86,7 +88,7 @@ impl Supervisor {
         };
 
         let node = cx.node().clone();
-        if self.drains_children {
+        if drains {
             let unit = cx.cell().core().drained();
             cx.node().run(owned::drain_child(node, pid, within, unit));
         } else {

@@ -87,8 +87,8 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later residents::list: "residents" "[filter TEXT] [limit N]" "lists the residents of all nodes with their states, those that keep failing first";
     later residents::checkpoint: "checkpoint" "KIND/ID [NODE]" "shows a resident's last checkpoint, or null if it has recorded none; a struct that was stored by position is shown as bytes";
     later residents::stop: "stop" "KIND/ID [NODE]" "stops a resident for good; returns false if there is no such resident; NODE is any node of the cluster";
-    later residents::evacuate: "evacuate" "[NODE]" "moves all keyed actors and residents off a node that keeps running, and waits until it is empty";
-    later residents::resume: "resume" "[NODE]" "undoes `evacuate`, so that the node gets its share of keyed actors at the next rebalancing";
+    later residents::evacuate: "evacuate" "[NODE]" "moves keyed actors, residents and placed children off a node that keeps running, and says what is left";
+    later residents::resume: "resume" "[NODE]" "undoes `evacuate`, so that the node gets new children, and its share of keyed actors at the next rebalancing";
     later placed::spread: "spread" "[KIND]" "starts rebalancing keyed actors across nodes immediately; KIND is the name of one keyed actor type";
     later placed::open: "keyed open" "KIND" "hosts demo counters, one per key, on this node as a keyed actor type named KIND; a counter keeps its value when moved to another node";
     later placed::call: "keyed call" "KIND KEY METHOD ARGS…" "calls the keyed counter for KEY; the methods are `add N` and `get`";

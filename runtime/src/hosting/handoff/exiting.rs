@@ -96,7 +96,7 @@ impl Handoff {
         }
     }
 
-    fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) {
+    pub(super) fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) {
         if let Some(host) = self.host.get()
             && let Some(lasting) = self.name.get()
         {

@@ -8,7 +8,7 @@ use super::children::{ChildKey, ChildStatus};
 use super::rules::{ChildRules, Strategy};
 use super::shutdown::{ExitCause, Phase};
 use super::tracks::{ChildSelector, Operation, Purpose, Queued, Request, TrackKey, Work};
-use super::{Answer, Outbox, Output, State};
+use super::{Answer, ChildEnd, Outbox, Output, State};
 use crate::error::SpawnError;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Continues the operation on a track, up to the next stop or start that it has to wait for.
-    fn advance(&mut self, now: Duration, track: TrackKey, outbox: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: Duration, track: TrackKey, outbox: &mut Outbox) {
         while let Some(operation) = self.tracks.operation_mut(track) {
             if let Some(key) = operation.stops.pop() {
                 if self.begin_stop(key, outbox) {
@@ -58,8 +58,11 @@ impl State {
                 let is_requested = matches!(operation.purpose, Purpose::StartAgain(_));
                 // The child may be gone, because a temporary child is removed when its group is stopped.
                 if let Some(child) = self.children.get_mut(key)
-                    && (is_requested || !child.is_replaced)
+                    && (is_requested || !child.starts_only_on_request())
                 {
+                    if is_requested {
+                        child.attempts_used = 0;
+                    }
                     child.is_replaced = false;
                     self.waiting_since = None;
                     self.children.set_status(key, ChildStatus::Starting);
@@ -90,7 +93,12 @@ impl State {
             return self.finish_child(key, outbox);
         }
 
-        self.mark_stopped(key, outbox);
+        // A dynamic supervisor removes a child that it marks as stopped.
+        let has_moved =
+            self.children.get_mut(key).is_some_and(|child| std::mem::take(&mut child.is_moving));
+        if !(has_moved && is_for_restart) {
+            self.mark_stopped(key, outbox);
+        }
         if is_for_restart {
             self.children.set_status(key, ChildStatus::StoppedForRestart);
         }
@@ -140,6 +148,7 @@ impl State {
             child.standby_attempts = None;
             child.is_waiting_out_outage = false;
             child.is_drain_requested = false;
+            child.is_excused = false;
         }
 
         if self.phase.is_shutting_down() {
@@ -153,6 +162,10 @@ impl State {
     pub(super) fn on_ignored(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
         if !self.is_starting(key) {
             return;
+        }
+
+        if self.is_restarting(key) {
+            self.note_end(ChildEnd { key, pid: None, reason: ExitReason::Normal, is_final: true });
         }
 
         let track = self.track_of(key);
@@ -172,10 +185,6 @@ impl State {
         explanation: Option<&str>,
         outbox: &mut Outbox,
     ) {
-        if !self.is_starting(key) {
-            return;
-        }
-
         self.children.set_status(key, ChildStatus::Stopped);
         if self.phase.is_shutting_down() {
             return self.continue_shutdown(Some(key), outbox);
@@ -254,12 +263,17 @@ impl State {
         now: Duration,
         key: ChildKey,
         pid: &AnyPid,
+        reason: Option<ExitReason>,
         outbox: &mut Outbox,
     ) {
         // If the child's exit arrived first, the stop is already complete, and a new instance may be running.
         let stopping = ChildStatus::Stopping { pid: pid.clone() };
         if self.children.get(key).is_none_or(|child| child.status != stopping) {
             return;
+        }
+
+        if self.records_ends() {
+            self.note_stop(key, pid, reason);
         }
 
         let track = self.track_of(key);
@@ -284,6 +298,9 @@ impl State {
             }
             Purpose::Terminate(request_id) => {
                 outbox.push(Output::Answer { request_id, answer: Answer::Done });
+                if let Some(key) = self.first_awaiting_place_in_group() {
+                    self.submit(now, Work::Place(key), outbox);
+                }
             }
             Purpose::Restart | Purpose::Add(_) | Purpose::StartAgain(_) => {}
         }
@@ -294,7 +311,7 @@ impl State {
     }
 
     /// Answers the caller that has requested the operation on a track, if there is one.
-    fn answer(&mut self, track: TrackKey, answer: Answer, outbox: &mut Outbox) {
+    pub(super) fn answer(&mut self, track: TrackKey, answer: Answer, outbox: &mut Outbox) {
         if let Some(operation) = self.tracks.operation(track)
             && let Some(request_id) = operation.purpose.request_id()
         {
@@ -315,6 +332,8 @@ impl State {
         let key = match work {
             Work::Exited(key, _)
             | Work::Retry(key)
+            | Work::Place(key)
+            | Work::Move(key, _)
             | Work::Due(key, _)
             | Work::Finish(key)
             | Work::Resume(key) => Some(*key),

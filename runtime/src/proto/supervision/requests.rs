@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::children::{ChildKey, ChildStatus};
 use super::rules::{ChildError, ChildRules, Strategy};
 use super::tracks::{ChildSelector, Operation, Purpose, Request, RequestId, Work};
-use super::{Answer, Outbox, Output, State};
+use super::{Answer, ChildEnd, Outbox, Output, State};
+use crate::reason::ExitReason;
 
 impl State {
     pub(super) fn on_requested(
@@ -87,6 +88,11 @@ impl State {
             Request::Terminate(selector) => {
                 let key =
                     self.find(selector).ok_or_else(|| ChildError::NotFound(selector.label()))?;
+                if self.children.get(key).is_some_and(|child| !child.is_running()) {
+                    let reason = ExitReason::Shutdown;
+                    self.note_end(ChildEnd { key, pid: None, reason, is_final: true });
+                }
+
                 let track = self.track_of(key);
                 let purpose = Purpose::Terminate(request_id);
                 let operation = Operation { stops: vec![key], ..Operation::new(purpose) };

@@ -106,9 +106,13 @@ pub(crate) struct ChildRules {
     pub(crate) has_cluster_name: bool,
     pub(crate) backoff: Option<Box<Backoff>>,
     /// Whether a failed restart makes the child pending under the default intensity. That is so for a child that has a
-    /// placement, a backoff or a cluster name.
+    /// placement, a backoff, a limit of attempts or a cluster name.
     pub(crate) outlasts_failed_starts: bool,
-    /// Set if a failed first start leaves the child pending. No actor has this pid, which identifies the child meanwhile.
+    /// The limit of attempts, if there is one.
+    pub(crate) attempts_max: Option<u32>,
+    /// Whether any failed first start leaves the child pending.
+    pub(crate) may_start_pending: bool,
+    /// Set if a failed first start can leave the child pending. No actor has this pid, which identifies the child meanwhile.
     pub(crate) pending_pid: Option<AnyPid>,
     /// How long the child's first start waits for a node.
     pub(crate) start_timeout: Duration,

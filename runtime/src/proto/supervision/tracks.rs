@@ -70,6 +70,10 @@ pub(super) enum Work {
     Retry(ChildKey),
     /// The delay of a restart has elapsed.
     Due(ChildKey, Duration),
+    /// A child that waits for a place may find one.
+    Place(ChildKey),
+    /// This instance must leave its node.
+    Move(ChildKey, AnyPid),
     /// The singleton has finished under another supervisor.
     Finish(ChildKey),
     /// The singleton runs again under another supervisor.

@@ -33,6 +33,9 @@ impl Supervisor {
             cx.node().note_passed_receivers(cx.pid().any(), passed);
         }
 
+        if self.driver.state.records_ends() {
+            self.report_ends(cx);
+        }
         if let Some(refused) = self.driver.state.take_refused_restart() {
             self.note_refused_restart(&refused, cx.node());
         }

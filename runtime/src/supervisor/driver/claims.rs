@@ -11,12 +11,12 @@
 use crate::actor::context::Cx;
 use crate::proto::supervision::ChildKey;
 use crate::supervisor::Supervisor;
-use crate::supervisor::child_record::ChildRecord;
 
 impl Supervisor {
-    /// Whether a successful start of this child releases inherited reservations.
-    pub(in crate::supervisor) fn start_releases_addresses(&self, key: ChildKey) -> bool {
-        self.records.get(&key).is_some_and(ChildRecord::has_inherited_reservations)
+    /// Whether a successful start of this child releases inherited reservations, or ends a search for room.
+    pub(in crate::supervisor) fn start_ends_claims(&self, key: ChildKey) -> bool {
+        let record = self.records.get(&key);
+        record.is_some_and(|record| record.has_inherited_reservations() || record.search.is_some())
     }
 
     /// Releases everything that the supervisor holds for a child that has been removed.
@@ -33,6 +33,9 @@ impl Supervisor {
             self.remove_from_unit(key, &record.spec, cx);
             self.cancel_reservations(key, &mut record);
             record.discard(cx.pid().any());
+            if self.records.is_empty() {
+                self.branch.set_has_children(false);
+            }
         }
 
         // This comes last, because it applies only to a child whose record is gone.

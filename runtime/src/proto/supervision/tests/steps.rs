@@ -26,6 +26,8 @@ pub(super) fn child(id: &str, restart: Restart) -> ChildRules {
         has_cluster_name: false,
         backoff: None,
         outlasts_failed_starts: false,
+        attempts_max: None,
+        may_start_pending: false,
         pending_pid: None,
         start_timeout: Duration::ZERO,
     }

@@ -141,6 +141,8 @@ pub(super) fn rules(spec: &Spec, strategy: Strategy) -> ChildRules {
         has_cluster_name: true,
         backoff: spec.backoff.map(Box::new),
         outlasts_failed_starts: spec.outlasts_failed_starts,
+        attempts_max: None,
+        may_start_pending: false,
         pending_pid: None,
         start_timeout: Duration::ZERO,
     }
