@@ -1,32 +1,15 @@
-//! The coordinator of a render farm. It supervises workers on the hosts, and goes on when a host is lost.
+//! The coordinator of a render farm. It supervises the frames on the hosts, and continues when a host is lost.
 //! Usage: `farm NAME=ADDRESS...`, with an argument for each `farm_host`.
 
-mod worker;
+mod actors;
 
-use std::ops::Range;
 use std::time::Duration;
 
+use actors::{COOKIE, Film};
 use anyhow::Context as _;
 use starlings::prelude::*;
-use starlings::supervision::Backoff;
-use worker::{COOKIE, Worker};
 
-/// Prints a range of frames, and removes from it those that are done.
-async fn print(worker: &Ref<Worker>, scene: &mut Range<u32>) -> anyhow::Result<()> {
-    let mut frames = worker.render(scene.clone()).await?;
-    while let Some(frame) = frames.next().await {
-        println!("{}", frame?);
-        scene.start += 1;
-    }
-    Ok(())
-}
-
-/// If the worker's host is lost, the `Ref` leads to the worker that replaces it.
-async fn render(worker: Ref<Worker>, mut scene: Range<u32>) {
-    while let Err(error) = print(&worker, &mut scene).await {
-        println!("frame {} is rendered again: {error}", scene.start);
-    }
-}
+const FRAMES: u32 = 120;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -35,15 +18,9 @@ async fn main() -> anyhow::Result<()> {
         let (name, address) = host.split_once('=').context("usage: farm NAME=ADDRESS...")?;
         node.connect_to(name).at(address).await?;
     }
-    let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-    let (mut farm, mut scenes) = (Supervisor::one_for_one(), tokio::task::JoinSet::new());
-    for scene in 0..4 {
-        let child = spec_on::<Worker>(Placement::Spread, ()).id(format!("worker {scene}"));
-        let (child, worker) = child.backoff(backoff).with_ref(&node);
-        farm = farm.child(child);
-        scenes.spawn(render(worker, 30 * scene..30 * (scene + 1)));
-    }
-    farm.start(&node).await?;
-    scenes.join_all().await;
+
+    let film = node.spawn::<Film>(FRAMES).timeout(Duration::from_secs(60)).await?;
+    let reason = node.monitor(&film).await.reason;
+    anyhow::ensure!(reason == ExitReason::Normal, "the film is not complete: {reason}");
     Ok(())
 }

@@ -35,10 +35,10 @@ pub struct ChildExited {
 impl Supervisor {
     /// Sends the owner the ends that the last step has caused. The children's records must still exist.
     pub(super) fn report_ends(&mut self, cx: &Cx<Self>) {
-        let Some(owner) = cx.cell().core().parent() else { return };
+        let Some(owner) = cx.cell().core().parent().cloned() else { return };
         for ChildEnd { key, pid, reason, is_final } in self.driver.state.take_ends() {
             let id = self.id_of(key).unwrap_or_default().to_owned();
-            cx.node().notify(owner, ChildExited { id, pid, reason, is_final });
+            cx.node().notify(&owner, ChildExited { id, pid, reason, is_final });
         }
     }
 

@@ -1,6 +1,5 @@
 //! The render farm of `examples/farm`, run as `examples/README.md` says: a coordinator and three hosts.
 
-use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -11,9 +10,7 @@ use crate::binary::example;
 
 const HOSTS: [&str; 3] = ["farm-a@localhost", "farm-b@localhost", "farm-c@localhost"];
 
-/// Each of the four workers renders one scene.
-const SCENES: u32 = 4;
-const FRAMES_PER_SCENE: u32 = 30;
+const FRAMES: u32 = 120;
 
 /// A running example. Dropping it kills the process.
 struct Program {
@@ -57,7 +54,7 @@ impl Drop for Program {
     }
 }
 
-/// Method: the host of the scene that begins last is killed after that scene's first frame, with 3 s of work left.
+/// Method: the host of the first frame is killed when that frame is printed, with 2 s of work left.
 #[test]
 fn every_frame_is_printed_once_although_a_host_is_killed() {
     let mut hosts = HOSTS.map(|name| (name, Program::start("farm_host", &[name, "127.0.0.1:0"])));
@@ -66,14 +63,8 @@ fn every_frame_is_printed_once_although_a_host_is_killed() {
     });
     let mut coordinator = Program::start("farm", &args.each_ref().map(String::as_str));
 
-    let mut frames = Vec::new();
-    let mut unbegun: BTreeSet<u32> = (0..SCENES).collect();
-    while !unbegun.is_empty() {
-        let (number, host) = coordinator.frame().expect("the coordinator has exited early");
-        unbegun.remove(&(number / FRAMES_PER_SCENE));
-        frames.push((number, host));
-    }
-    let (first_of_scene, killed) = frames.last().unwrap().clone();
+    let mut frames = vec![coordinator.frame().expect("the coordinator has exited early")];
+    let (_, killed) = frames[0].clone();
     hosts.iter_mut().find(|(name, _)| *name == killed).unwrap().1.process.kill().unwrap();
     frames.extend(std::iter::from_fn(|| coordinator.frame()));
     let status = coordinator.process.wait().unwrap();
@@ -81,7 +72,7 @@ fn every_frame_is_printed_once_although_a_host_is_killed() {
 
     frames.sort();
     let numbers = frames.iter().map(|(number, _)| *number);
-    assert!(numbers.eq(0..SCENES * FRAMES_PER_SCENE), "{frames:?}");
-    let (_, successor) = &frames[(first_of_scene + FRAMES_PER_SCENE - 1) as usize];
-    assert_ne!(*successor, killed, "another host must have finished the scene");
+    assert!(numbers.eq(0..FRAMES), "{frames:?}");
+    let (_, last_host) = frames.last().unwrap();
+    assert_ne!(*last_host, killed, "another host must have finished the film");
 }

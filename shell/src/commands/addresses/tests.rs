@@ -332,6 +332,23 @@ async fn a_node_is_emptied_and_takes_its_share_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_evacuation_says_which_children_are_left() {
+    let mut cluster = Cluster::start().await;
+    let worker = builder(&cluster.network, "w").spawnable::<Cart>().start().await.unwrap();
+    worker.connect_to(cluster.front.name()).at("memory:front").await.unwrap();
+    let cart = |id| spec_on::<Cart>(Placement::Spread, ()).id(id).transient();
+    let top = Supervisor::one_for_one().child(cart("old")).start(&cluster.front).await.unwrap();
+
+    assert_eq!(cluster.value("evacuate w@h").await, json!({"children_left": {"shop.cart": 1}}));
+    top.start_child(cart("new")).await.unwrap();
+    top.terminate_child("old".into()).await.unwrap().unwrap();
+    assert_eq!(cluster.value("evacuate w@h").await, true);
+
+    assert_eq!(cluster.value("resume w@h").await, true);
+    starlings::until(WAIT_MAX, async || !worker.placed_children().is_empty()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_program_can_have_its_own_report_named_key() {
     let mut cluster = Cluster::start().await;
     for host in &cluster.hosts {

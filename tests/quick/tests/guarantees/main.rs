@@ -4,6 +4,7 @@
 
 mod busy_connection;
 mod caches;
+mod children;
 mod deaths;
 mod deliveries;
 mod durable;
