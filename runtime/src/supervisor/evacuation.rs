@@ -142,16 +142,16 @@ impl Node {
     fn set_evacuated(&self, is_evacuated: bool) -> Evacuation {
         let places = Places::of(self);
         let lifecycle = &self.own_peer().lifecycle;
-        let current = lifecycle.evacuation();
-        if current.is_evacuated() == is_evacuated {
-            return current;
+        let mut state = lifecycle.evacuation();
+        if state.is_evacuated() != is_evacuated {
+            state = Evacuation(state.0 + 1);
+            lifecycle.note_evacuation(state);
+            tracing::info!(node = %self.name(), is_evacuated, "the node has begun or ended an evacuation of supervised children");
         }
 
-        let next = Evacuation(current.0 + 1);
-        lifecycle.note_evacuation(next);
-        tracing::info!(node = %self.name(), is_evacuated, "the node has begun or ended an evacuation of supervised children");
+        // A repeated evacuation also lets the children look again that have found only unfit nodes.
         places.on_nodes_changed(&|_| true);
-        next
+        state
     }
 
     fn peers_with_places(&self) -> Vec<Arc<Peer>> {

@@ -257,7 +257,7 @@ impl Supervisor {
     /// Leaves a child pending, and puts it in the queue.
     pub(super) fn on_no_room(&mut self, key: ChildKey, wish: Wish, cx: &Cx<Self>) {
         self.handle_input(Input::NoRoom { key, stand_in: cx.node().unused_pid() }, cx);
-        if !self.driver.state.awaits_place(key) {
+        if !self.driver.state.lacks_place(key) {
             return;
         }
 
@@ -291,7 +291,7 @@ impl Supervisor {
 
     /// Lets a child from the queue look for a node again.
     pub(super) fn on_woken(&mut self, key: ChildKey, offer: Option<Offer>, cx: &Cx<Self>) {
-        let awaits_place = self.driver.state.awaits_place(key);
+        let lacks_place = self.driver.state.lacks_place(key);
         let Some(search) = self.search_mut(key) else { return };
         // The child has left the queue by itself since it was woken.
         if search.queued.take().is_none() {
@@ -299,7 +299,7 @@ impl Supervisor {
         }
 
         search.offer = offer;
-        if awaits_place {
+        if lacks_place {
             self.handle_input(Input::RoomAppeared { key }, cx);
         } else {
             self.move_if_evacuated(key, cx);

@@ -16,7 +16,7 @@ use crate::pid::AnyPid;
 const AWAITING_PLACE: ChildStatus = ChildStatus::Waiting { at: Duration::MAX };
 
 impl State {
-    pub(crate) fn awaits_place(&self, key: ChildKey) -> bool {
+    pub(crate) fn lacks_place(&self, key: ChildKey) -> bool {
         self.children.status(key) == Some(&AWAITING_PLACE)
     }
 
@@ -41,6 +41,11 @@ impl State {
             return self.continue_shutdown(Some(key), outbox);
         }
 
+        // No caller gets the error of the start that follows the wait, so its failure leaves the child pending.
+        if let Some(child) = self.children.get_mut(key) {
+            child.is_waiting_out_outage = true;
+        }
+
         let track = self.track_of(key);
         self.children.set_status(key, AWAITING_PLACE);
         if self.rules.strategy.is_grouped()
@@ -62,7 +67,7 @@ impl State {
     pub(super) fn end_wait_for_place(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
         let starts = if self.rules.strategy.is_grouped() {
             self.all_awaiting_place().collect()
-        } else if self.awaits_place(key) {
+        } else if self.lacks_place(key) {
             VecDeque::from([key])
         } else {
             return;

@@ -115,6 +115,22 @@ fn a_temporary_child_that_has_waited_is_not_retried_when_its_init_fails() {
 }
 
 #[test]
+fn a_local_child_that_has_waited_does_not_end_its_supervisor_when_its_init_fails() {
+    seeds(1).run(async |world| {
+        let (_, [a]) = cluster(&world, ["a"], 1).await?;
+        let top = Supervisor::dynamic().start(&a).await?;
+        for (id, plan) in [("first", Plan::PassAfter(secs(1))), ("broken", Plan::FailToStart)] {
+            top.start_as::<Step>((id.into(), plan), ChildSpec::transient).await?;
+        }
+        assert!(hosts_of("broken").is_empty());
+
+        sleep(secs(10)).await;
+        assert!(hosts_of("broken").len() > 4 && a.is_alive(top.any()));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_frozen_supervisor_holds_a_free_place_for_less_than_a_second() {
     seeds(2).run(async |world| {
         let (boss, [a]) = cluster(&world, ["a"], 1).await?;

@@ -73,7 +73,7 @@ async fn join_busy_host(
             if time == secs(1) {
                 kind.start(&id, ()).await?;
             }
-            kind.get(&id).run(bond, worker.name().clone(), Plan::PassAfter(time)).await??;
+            kind.get(&id).run(bond, worker.name().clone(), Plan::PassAfter(time)).await?.unwrap();
         }
         sleep(secs(70)).await;
     }
@@ -136,7 +136,7 @@ fn a_keyed_owner_is_not_passivated_while_its_child_waits_for_a_place() {
         let sessions = Keyed::<Session>::default().idle(secs(10)).shards(8);
         Supervisor::one_for_one().child(sessions.into_child("sessions")).start(&boss).await?;
         boss.on(worker.name()).spawn::<Step>(("other".into(), Plan::PassAfter(secs(100)))).await?;
-        boss.keyed::<Session>("sessions").get("ada").run().await??;
+        boss.keyed::<Session>("sessions").get("ada").run().await?.unwrap();
 
         sleep(secs(101)).await;
         assert_eq!(hosts_of("step"), ["worker"]);
