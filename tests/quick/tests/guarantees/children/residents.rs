@@ -28,10 +28,10 @@ impl Build {
         let args = ("step".to_owned(), plan);
         match bond {
             Bond::Owned => {
-                drop(cx.child_on::<Step>(Placement::Spread, args, ChildSpec::transient).await?)
+                drop(cx.child_on::<Step>(Placement::Spread, args, ChildSpec::transient).await?);
             }
             Bond::Linked => {
-                drop(cx.node().on(&worker).spawn::<Step>(args).from(cx).linked().await?)
+                drop(cx.node().on(&worker).spawn::<Step>(args).from(cx).linked().await?);
             }
         }
         Ok(())
