@@ -209,6 +209,23 @@ async fn the_process_fails_when_the_supervisor_gives_up() {
 }
 
 #[tokio::test]
+async fn a_service_is_alive_but_not_ready_while_its_children_keep_crashing() {
+    let mut service = Service::new("without_intensity");
+    service.start(&[MEMORY]).ready().await;
+
+    let has_backed_off = async || {
+        // The request fails while the printer restarts.
+        let _ = request(service.http, "GET /jam").await;
+        !passes(service.probes, "ready").await
+    };
+    until(DEADLINE, has_backed_off).await.unwrap();
+    assert!(passes(service.probes, "live").await);
+    service.logs("the children of the top supervisor keep failing").await;
+
+    service.ready().await;
+}
+
+#[tokio::test]
 async fn a_panic_of_the_program_shuts_the_node_down() {
     let mut service = Service::new("panics");
     service.start(&[LONG_GRACE]).exits(1, "out of paper").await;
