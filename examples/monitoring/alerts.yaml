@@ -37,7 +37,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "An actor has been in one handler for minutes on {{ $labels.node }}: try `top` in the shell"}
       - alert: StarlingsChildKeepsFailing
-        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_actors_failed_total{kind=~"Panic|Error"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0 or increase(starlings_errors_total{kind=~"ChildKeepsFailing|ChildPending"}[5m]) > 0
+        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_actors_failed_total{kind=~"Panic|Error"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0 or increase(starlings_errors_total{kind=~"ChildKeepsFailing|ChildPending|ChildrenFailOnNode|CrashLoop"}[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "Actors are failing repeatedly on {{ $labels.node }}: try `events` in the shell"}
       - alert: StarlingsMessagesLost

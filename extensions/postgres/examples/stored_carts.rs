@@ -8,8 +8,6 @@
 //! cargo run -p starlings-postgres --example stored_carts -- a@localhost    # in tables, with b@localhost and c@localhost
 //! ```
 
-use std::time::Duration;
-
 use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings_postgres::Postgres;
@@ -53,8 +51,7 @@ async fn main() -> Outcome {
     let mut args = std::env::args().skip(1);
     let name = args.next().ok_or("usage: stored_carts NODE [URL]")?;
     let builder = builder(&name, args.next().as_deref()).await?;
-    let node = builder.drain_within(Duration::from_secs(5)).start().await?;
-    node.ready().await;
+    let node = builder.start().await?;
     node.tables().ready().await?;
     let carts = Keyed::<Cart>::by(|customer| customer).into_child("carts");
     Supervisor::one_for_one().child(carts).start(&node).await?;

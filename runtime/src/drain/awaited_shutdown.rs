@@ -1,4 +1,4 @@
-//! The actors whose handlers await the shutdown of their own node. Such a handler is no work that a drain could finish.
+//! The actors whose handlers or tasks await the shutdown of their own node. That is no work that a drain could finish.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use crate::actor::awaiting::polled_actor_of;
 use crate::node::Node;
+use crate::scheduling::running::{PRINCIPAL, current_actor};
 
 /// The serials of those actors, once for each wait.
 #[derive(Default)]
@@ -18,9 +19,12 @@ pub(crate) struct AwaitedShutdown {
 }
 
 impl Node {
-    /// Lists the running actor, if the caller is a handler of this node.
+    /// Lists the running actor, if the caller is a handler of this node, or a task of `cx.then` or `cx.task`.
     pub(crate) fn note_awaited_shutdown(&self) -> Option<AwaitedShutdown> {
-        let serial = polled_actor_of(self)?;
+        let serial = match current_actor() {
+            Some(_) => polled_actor_of(self)?,
+            None => self.cell(PRINCIPAL.get())?.core().pid().serial(),
+        };
         let awaiting = self.extension(Awaiting::default);
         awaiting.0.lock().push(serial);
         Some(AwaitedShutdown { awaiting, serial })

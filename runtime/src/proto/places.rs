@@ -5,6 +5,7 @@
 //! | `offers` | on the node with the limit: who gets a place |
 //! | `queue` | on the node of the supervisors: which waiting child gets an offered place |
 //! | `shortlist` | among which nodes a placement may choose, or for which it must wait |
+//! | `streak` | when a node is avoided, because children keep failing there |
 //!
 //! Invariant: only the node with the limit counts its places, so no lost or late notice can make it exceed the limit.
 //! `docs/contributing/protocol/places.md` says why every waiting child starts in the end.
@@ -12,12 +13,14 @@
 mod offers;
 mod queue;
 mod shortlist;
+mod streak;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use offers::{Claimant, Offers, OffersInput};
 pub(crate) use queue::{Queue, QueueInput, QueueOutput, Ticket};
 pub(crate) use shortlist::{Host, Occasion, Shortlist, shortlist};
+pub(crate) use streak::{Health, Streak};
 
 use crate::identity::NodeId;
 

@@ -149,7 +149,7 @@ impl Node {
             tracing::info!(node = %self.name(), is_evacuated, "the node has begun or ended an evacuation of supervised children");
         }
 
-        // A repeated evacuation also lets the children look again that have found only unfit nodes.
+        // A repeated evacuation also lets the children look again whose moves have failed.
         places.on_nodes_changed(&|_| true);
         state
     }

@@ -119,6 +119,7 @@ impl Supervisor {
 
         // Copy the id first, because the exit may remove the child's record.
         let significant_id = self.id_if_owner_stops_with(spec);
+        self.note_end_of_attempt(key, &reason, cx.node());
         self.handle_input(Input::Exited { pid, reason: reason.clone() }, cx);
 
         if self.driver.state.wants(key) {

@@ -31,7 +31,7 @@ impl Failure {
     }
 }
 
-fn instance_of(node: &Node, target: &NodeId) -> Option<NodeInstance> {
+pub(super) fn instance_of(node: &Node, target: &NodeId) -> Option<NodeInstance> {
     if target == node.name() {
         Some(node.instance().clone())
     } else {
@@ -73,8 +73,17 @@ pub(super) fn note_started(node: &Node, type_name: &str, target: &NodeId) {
 
 /// Returns when the type last failed to start on `target`, if that is still held against the node.
 pub(super) fn failed_at(node: &Node, type_name: &str, target: &NodeId) -> Option<Instant> {
+    held_failure(node, type_name, target).map(|failure| failure.at)
+}
+
+/// Returns until when a failed start of the type is held against `target`, if one is.
+pub(super) fn held_until(node: &Node, type_name: &str, target: &NodeId) -> Option<Instant> {
+    held_failure(node, type_name, target).map(|failure| failure.at + failure.held_for)
+}
+
+fn held_failure(node: &Node, type_name: &str, target: &NodeId) -> Option<Failure> {
     let failures = node.find_extension::<Failures>()?;
     let instance = instance_of(node, target)?;
     let failure = *failures.0.lock().get(type_name)?.get(&instance)?;
-    if failure.is_held() { Some(failure.at) } else { None }
+    if failure.is_held() { Some(failure) } else { None }
 }

@@ -44,7 +44,8 @@ struct Shared {
     queues: OrdMap<Arc<str>, Queue<Waker>>,
     /// How often the nodes or their evacuations have changed.
     changes: u64,
-    last_ticket: u64,
+    /// When the waiting children look for a node again, because one that they have avoided may have recovered.
+    next_look: Option<Instant>,
     outputs: VecDeque<Output>,
     is_performing: bool,
     is_timer_set: bool,
@@ -116,10 +117,24 @@ impl Places {
         self.state.lock().changes
     }
 
-    pub(super) fn next_ticket(&self) -> Ticket {
+    /// Makes the waiting children look for a node again at this time, or earlier. Those that must wait on then ask again.
+    pub(super) fn look_again_by(self: &Arc<Self>, time: Instant) {
         let mut state = self.state.lock();
-        state.last_ticket += 1;
-        Ticket(state.last_ticket)
+        if state.next_look.is_some_and(|planned| planned <= time) {
+            return;
+        }
+        state.next_look = Some(time);
+        drop(state);
+
+        let Some(node) = self.own_peer.owner() else { return };
+        let places = Arc::clone(self);
+        node.run(async move {
+            sleep_until(time).await;
+            let is_due = places.state.lock().next_look.take_if(|next| *next == time).is_some();
+            if is_due {
+                places.on_nodes_changed(&|_| true);
+            }
+        });
     }
 
     pub(super) fn is_awaited(&self, type_name: &str, host: &NodeId) -> bool {

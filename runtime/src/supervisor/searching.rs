@@ -4,27 +4,29 @@
 //! when none is left, it waits for an offer. So a start that finds room needs no further message.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::time::Instant;
 
 use super::child_record::ChildRecord;
 use super::placement::{Placement, PlacementState, count_placed};
 use super::places::{Offer, Places, Queued, Waker, Wish};
 use super::reports::Report;
-use super::{Supervisor, failures};
+use super::{Supervisor, failures, streaks};
 use crate::actor::context::Cx;
 use crate::diagnostics::problems::Problem;
 use crate::error::SpawnError;
 use crate::hosting::handoff::Busy;
 use crate::identity::NodeId;
 use crate::node::Node;
-use crate::proto::places::{Host, Occasion, Shortlist, Ticket, shortlist};
+use crate::proto::places::{Health, Host, Occasion, Shortlist, Ticket, shortlist};
 use crate::proto::supervision::{ChildKey, Input};
 use crate::reason::ExitReason;
 
 /// The state of a child's search. It lasts until a start succeeds.
 #[derive(Debug, Default)]
 pub(super) struct Search {
-    /// Set once the child has waited.
-    ticket: Option<Ticket>,
+    has_waited: bool,
     pub(super) queued: Option<Queued>,
     /// Keeps a keyed owner from being passivated while its child waits.
     busy: Option<Busy>,
@@ -39,10 +41,9 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) const fn has_waited(&self) -> bool {
-        self.ticket.is_some()
+        self.has_waited
     }
 
-    /// The child keeps only its ticket until its next start.
     pub(super) fn note_failed_start(&mut self) {
         self.offer = None;
         self.refused_by.clear();
@@ -59,6 +60,14 @@ pub(super) enum Destination {
     Queue(Wish),
 }
 
+/// Counts the children with a placement that the supervisors of a node have added.
+#[derive(Default)]
+struct Tickets(AtomicU64);
+
+pub(super) fn next_ticket(node: &Node) -> Ticket {
+    Ticket(node.extension(Tickets::default).0.fetch_add(1, Ordering::Relaxed))
+}
+
 /// Returns the limit that this node or a connected one has for a type.
 fn limit_on(node: &Node, host: &NodeId, type_name: &str) -> Option<usize> {
     if host == node.name() {
@@ -70,7 +79,7 @@ fn limit_on(node: &Node, host: &NodeId, type_name: &str) -> Option<usize> {
 /// One evaluation of a placement.
 struct Look<'a> {
     node: &'a Node,
-    places: &'a Places,
+    places: &'a Arc<Places>,
     placement: &'a Placement,
     placements: &'a PlacementState,
     record: &'a ChildRecord,
@@ -92,7 +101,7 @@ impl Look<'_> {
         let suitable = placement.suitable(node, type_name, placements);
         let mut hosts: Vec<Host> = suitable.into_iter().map(|name| self.host(name)).collect();
         let is_move = self.occasion == Occasion::Move;
-        if !is_move && hosts.iter().all(|host| !host.is_full && !host.is_evacuated) {
+        if !is_move && hosts.iter().all(Host::is_unrestricted) {
             return match choose(&|_| true)? {
                 // The last node is gone. The queue is woken when another connects, so the child need not poll.
                 None if hosts.is_empty() && self.search.has_waited() => wait(Vec::new()),
@@ -114,7 +123,13 @@ impl Look<'_> {
         }
 
         match shortlist(&hosts, self.occasion) {
-            Shortlist::Full(hosts) => wait(hosts),
+            Shortlist::Full(awaited) => {
+                let left_out = hosts.iter().filter(|host| !awaited.contains(&host.node));
+                if let Some(time) = left_out.filter_map(|host| self.recovers_at(host)).min() {
+                    self.places.look_again_by(time);
+                }
+                wait(awaited)
+            }
             Shortlist::Open(open) => {
                 let chosen = choose(&|name| open.contains(name)).ok().flatten();
                 let chosen =
@@ -128,19 +143,43 @@ impl Look<'_> {
         let Self { node, record, .. } = *self;
         let peer = node.own_or_connected_peer(&name);
         let lifecycle = peer.as_ref().map(|peer| &peer.lifecycle);
-        let has_failed = failures::failed_at(node, &record.spec.type_name, &name).is_some();
+        let is_leaving = lifecycle.is_none_or(|lifecycle| lifecycle.has_announced_shutdown());
+        let has_type_failed = failures::failed_at(node, &record.spec.type_name, &name).is_some();
+        let has_child_failed = record.failed_on.contains(&name);
         Host {
             is_full: self.is_full(&name),
             is_evacuated: record.spec.is_placed()
                 && lifecycle.is_some_and(|lifecycle| lifecycle.evacuation().is_evacuated()),
-            is_unfit: has_failed
-                || lifecycle.is_none_or(|lifecycle| lifecycle.has_announced_shutdown()),
+            is_unfit: is_leaving || has_type_failed,
+            is_hopeless: is_leaving || (has_type_failed && has_child_failed),
+            has_failed: has_child_failed && record.spec.avoids_failures(),
+            health: self.health_of(&name).map_or(Health::Good, |(health, _)| health),
             is_tried: record
                 .setbacks
                 .as_ref()
                 .is_some_and(|setbacks| setbacks.tried.contains(&name)),
             node: name,
         }
+    }
+
+    fn health_of(&self, host: &NodeId) -> Option<(Health, Instant)> {
+        let spec = &self.record.spec;
+        if !spec.avoids_failures() {
+            return None;
+        }
+        streaks::health_of(self.node, &spec.type_name, host)
+    }
+
+    /// When a node that the child does not wait for may be worth trying, although nothing announces that.
+    fn recovers_at(&self, host: &Host) -> Option<Instant> {
+        if host.is_avoided() {
+            return self.health_of(&host.node).map(|(_, improves_at)| improves_at);
+        }
+        // A child that has failed there itself would be stopped again and again for a move that fails.
+        if host.is_hopeless {
+            return None;
+        }
+        failures::held_until(self.node, &self.record.spec.type_name, &host.node)
     }
 
     fn is_full(&self, host: &NodeId) -> bool {
@@ -168,7 +207,11 @@ impl Supervisor {
         let Some(record) = self.records.get(&key) else { return Ok(Destination::Unplaced) };
         let Some(placement) = &record.spec.placement else { return Ok(Destination::Unplaced) };
 
-        let found = if let Some(places) = Places::find(cx.node()) {
+        // Attempts are spread over nodes even if none has a limit.
+        let has_attempts = record.spec.attempts.is_some();
+        let places =
+            if has_attempts { Some(Places::of(cx.node())) } else { Places::find(cx.node()) };
+        let found = if let Some(places) = places {
             // A branch that is restarted has run its initial children before.
             let has_run =
                 record.has_started || (self.rules.is_restart && key.0 <= self.initial_len);
@@ -283,10 +326,10 @@ impl Supervisor {
         search.refused_by.clear();
         search.is_moving = false;
         search.queued = None;
+        search.has_waited = true;
 
-        let ticket = *search.ticket.get_or_insert_with(|| places.next_ticket());
         let waker = Waker { reports: self.reports.clone(), key };
-        search.queued = Some(places.enter(&record.spec.type_name, ticket, wish, waker));
+        search.queued = Some(places.enter(&record.spec.type_name, record.ticket, wish, waker));
     }
 
     /// Lets a child from the queue look for a node again.

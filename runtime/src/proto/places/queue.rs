@@ -7,7 +7,7 @@ use super::{Addressed, PlaceNotice};
 use crate::identity::NodeId;
 use crate::ordered::{OrdMap, OrdSet};
 
-/// A child's position in the queue. The lowest ticket is served first.
+/// A child's position in the queue, which it keeps for its restarts and moves. The lowest ticket is served first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket(pub(crate) u64);
 

@@ -1,5 +1,6 @@
 //! Narrows the nodes that suit a child's placement to those on which it may start now.
 
+use super::Health;
 use crate::identity::NodeId;
 
 /// A node that suits a child's placement.
@@ -12,8 +13,29 @@ pub(crate) struct Host {
     pub(crate) is_evacuated: bool,
     /// Whether the node is shutting down, or the child's type has lately failed to start there.
     pub(crate) is_unfit: bool,
-    /// Whether this child has failed to start there since it last ran.
+    /// Whether the node is shutting down, or is unfit and this child has failed there too.
+    pub(crate) is_hopeless: bool,
+    /// Whether the start that is in progress has failed there, and is being repeated on the other nodes.
     pub(crate) is_tried: bool,
+    /// Whether an earlier attempt of this child has failed there.
+    pub(crate) has_failed: bool,
+    pub(crate) health: Health,
+}
+
+impl Host {
+    /// Whether the child would rather wait for a healthy node.
+    pub(crate) const fn is_avoided(&self) -> bool {
+        match self.health {
+            Health::Good => false,
+            Health::Suspect => self.has_failed,
+            Health::Paused => true,
+        }
+    }
+
+    /// Whether nothing keeps the child from this node.
+    pub(crate) const fn is_unrestricted(&self) -> bool {
+        !self.is_full && !self.is_evacuated && !self.has_failed && !self.is_avoided()
+    }
 }
 
 /// Why a node is chosen.
@@ -34,26 +56,35 @@ pub(crate) enum Shortlist {
 }
 
 pub(crate) fn shortlist(hosts: &[Host], occasion: Occasion) -> Shortlist {
-    let is_good = |host: &Host| !host.is_evacuated && !host.is_unfit;
-    let has_good_host = hosts.iter().any(is_good);
+    let has_host_in_service = hosts.iter().any(|host| !host.is_evacuated && !host.is_hopeless);
     let may_use = |host: &&Host| match occasion {
         Occasion::FirstStart => !host.is_evacuated,
-        Occasion::Restart => !host.is_evacuated || !has_good_host,
+        Occasion::Restart => !host.is_evacuated || !has_host_in_service,
         // A running child is not stopped for a start that is likely to fail.
-        Occasion::Move => is_good(host),
+        Occasion::Move => !host.is_evacuated && !host.is_unfit,
     };
     let mut usable: Vec<&Host> = hosts.iter().filter(may_use).collect();
+    prefer(&mut usable, |host| !host.is_tried);
 
-    // A broken node always has room, and would use up all attempts of a child.
-    if usable.iter().any(|host| !host.is_tried) {
-        usable.retain(|host| !host.is_tried);
+    // If children fail on all nodes, the cause is in the children.
+    if usable.iter().any(|host| host.health == Health::Good) {
+        usable.retain(|host| !host.is_avoided());
     }
 
-    let open = usable.iter().filter(|host| !host.is_full);
-    let open: Vec<NodeId> = open.map(|host| host.node.clone()).collect();
+    let mut open = usable.clone();
+    open.retain(|host| !host.is_full);
+    prefer(&mut open, |host| !host.has_failed);
+    let open: Vec<NodeId> = open.iter().map(|host| host.node.clone()).collect();
     if open.is_empty() {
         Shortlist::Full(usable.iter().map(|host| host.node.clone()).collect())
     } else {
         Shortlist::Open(open)
+    }
+}
+
+/// Keeps only the preferred hosts, if there are any.
+fn prefer(hosts: &mut Vec<&Host>, is_preferred: impl Fn(&Host) -> bool) {
+    if hosts.iter().any(|host| is_preferred(host)) {
+        hosts.retain(|host| is_preferred(host));
     }
 }

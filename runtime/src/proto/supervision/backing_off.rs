@@ -1,14 +1,15 @@
 //! What a supervisor does instead of giving up, if its exit would end the process: it delays its restarts.
 //!
-//! It begins to back off at the restart that exceeds the default intensity. From then on, each restart that counts is delayed,
-//! until the children have run for a whole period of the intensity without one. A child that keeps crashing therefore keeps
-//! the supervisor in that state, even while the child runs.
+//! It begins to back off at the restart that exceeds the default intensity, and ends a whole period of the intensity after the
+//! last delayed restart. A child that keeps crashing therefore keeps the supervisor in that state, even while the child runs.
+//! Failures at a rate that the intensity allows do not.
 
 use std::time::Duration;
 
 use super::State;
 use super::children::ChildKey;
 use super::restart::RefusedRestart;
+use super::rules::Intensity;
 
 impl State {
     /// Until when the supervisor backs off, unless another child fails.
@@ -19,6 +20,18 @@ impl State {
     /// Returns the latest restart that was delayed in this way, once.
     pub(crate) fn take_slowed_restart(&mut self) -> Option<Box<RefusedRestart>> {
         self.slowed_restart.take()
+    }
+
+    /// Whether a failure follows the last delayed restart more closely than the intensity allows on average. The count of recent
+    /// restarts cannot tell, because the delays themselves keep it low.
+    pub(super) fn is_still_failing(&self, now: Duration) -> bool {
+        if self.backing_off_until.is_zero() {
+            return false;
+        }
+
+        let Intensity { restarts, period } = self.rules.intensity;
+        let restarted_at = self.backing_off_until.saturating_sub(period);
+        now < restarted_at + period / u32::try_from(restarts).unwrap_or(u32::MAX).max(1)
     }
 
     pub(super) fn may_back_off(&self) -> bool {

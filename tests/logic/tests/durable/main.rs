@@ -26,7 +26,7 @@ mod switching;
 mod turns;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,6 @@ use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings::store::{DurableFormat, Store as _};
 use starlings_fixtures::{Fallible, secs};
-use starlings_tables::ReservedTable;
 use starlings_testing::World;
 use tokio::time::sleep;
 

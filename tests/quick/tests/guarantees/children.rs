@@ -1,6 +1,7 @@
 //! Owned children on other nodes: a build farm, whose steps and owners record what happens to them.
 
 mod attempts;
+mod broken_workers;
 mod ends;
 mod evacuation;
 mod farm;
@@ -46,6 +47,8 @@ struct Log {
     peak: usize,
     ends: Vec<ChildExited>,
     notes: usize,
+    /// The node on which every step does this instead of its own plan.
+    fault: Option<(NodeId, Plan)>,
 }
 
 // A world runs all its nodes on one thread.
@@ -67,6 +70,8 @@ struct Step {
 impl Step {
     fn init(id: String, plan: Plan, cx: &mut Cx<Self>) -> Result<Self, &'static str> {
         let node = cx.node().instance().clone();
+        let fault = log(|log| log.fault.clone()).filter(|(broken, _)| *broken == node.node);
+        let plan = fault.map_or(plan, |(_, plan)| plan);
         let position = log(|log| {
             let beside = log.running.iter().filter(|other| log.runs[**other].node == node).count();
             log.peak = log.peak.max(beside + 1);

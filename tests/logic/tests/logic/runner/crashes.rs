@@ -61,6 +61,22 @@ fn it_backs_off_and_reports_that_until_the_children_have_run_for_five_seconds() 
 }
 
 #[test]
+fn crashes_at_a_rate_that_the_intensity_allows_do_not_keep_it_backing_off() {
+    World::seeds(1).allow_actor_panics().run(async |world| {
+        let [node] = world.start(["a"], async move |it| serve(tree(), it).await).await?;
+        crash(&node, 4).await;
+        assert!(node.is_backing_off());
+
+        for _ in 0..3 {
+            sleep(Duration::from_secs(4)).await;
+            crash(&node, 1).await;
+        }
+        assert!(!node.is_backing_off());
+        Ok(())
+    });
+}
+
+#[test]
 fn it_gives_up_if_the_program_has_set_an_intensity() {
     World::seeds(1).allow_actor_panics().run(async |world| {
         let limited = || tree().intensity(3, Duration::from_secs(5));

@@ -6,12 +6,9 @@ use std::time::Duration;
 
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
-
-const fn secs(count: u64) -> Duration {
-    Duration::from_secs(count)
-}
 
 /// Counts the lines that it has written, each of which takes 100 ms.
 struct AuditLog(Arc<AtomicU32>);
@@ -33,9 +30,15 @@ impl AuditLog {
         sleep(delay).await;
         cx.node().shutdown_within(secs(60)).await;
     }
+
+    #[cast]
+    fn shut_down_in_continuation(&self, cx: &mut Cx<Self>) {
+        let node = cx.node().clone();
+        cx.then(async move { node.shutdown_within(secs(60)).await }, |_, (), _| Ok(()));
+    }
 }
 
-async fn log_with_backlog(node: &Node, lines: u32) -> Result<Arc<AtomicU32>> {
+async fn log_with_backlog(node: &Node, lines: u32) -> Fallible<Arc<AtomicU32>> {
     let written = Arc::default();
     let log = node.spawn::<AuditLog>(Arc::clone(&written)).await?;
     for _ in 0..lines {
@@ -85,6 +88,8 @@ fn handlers_that_await_the_shutdown_are_no_work() {
             node.spawn::<AuditLog>(Arc::default()).await?.shut_down_after(delay)?;
         }
 
+        node.spawn::<AuditLog>(Arc::default()).await?.shut_down_in_continuation()?;
+
         let began = Instant::now();
         starlings::until(secs(60), async || node.is_closing()).await?;
         assert!(began.elapsed() < secs(2), "{:?}", began.elapsed());
@@ -92,4 +97,51 @@ fn handlers_that_await_the_shutdown_are_no_work() {
         node.shutdown().await;
         Ok(())
     });
+}
+
+/// Counts its calls of `terminate`.
+struct Encoder(Arc<AtomicU32>);
+
+#[actor(spawnable = false)]
+impl Encoder {
+    fn init(terminated: Arc<AtomicU32>) -> Self {
+        Self(terminated)
+    }
+
+    #[cast]
+    async fn encode(&self, time: Duration) {
+        sleep(time).await;
+    }
+
+    async fn terminate(&mut self, _: &ExitReason) {
+        sleep(Duration::from_millis(100)).await;
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+fn slow_handlers_keep_no_actor_from_its_terminate() {
+    for (deadline, time, backlog) in [(10, 2, 100), (30, 3, 100), (6, 4, 1)] {
+        World::seeds(1).run(async |world| {
+            let [node] = world.start(["a"], NodeBuilder::start).await?;
+            let terminated = Arc::<AtomicU32>::default();
+            let names = ["a", "b", "c", "d", "e", "f"];
+            let encoder = |name| spec::<Encoder>(Arc::clone(&terminated)).id(name).name(name);
+            let tree = names
+                .map(encoder)
+                .into_iter()
+                .fold(Supervisor::one_for_one(), |tree, spec| tree.child(spec));
+            tree.start(&node).await?;
+            for name in names {
+                for _ in 0..backlog {
+                    node.named::<Encoder>(name).unwrap().encode(secs(time))?;
+                }
+            }
+
+            sleep(Duration::from_millis(100)).await;
+            node.shutdown_within(secs(deadline)).await;
+            assert_eq!(terminated.load(SeqCst), 6, "within {deadline} s");
+            Ok(())
+        });
+    }
 }

@@ -91,6 +91,7 @@ fn a_resident_is_rebalanced_only_when_its_children_have_finished() {
             let builds = || Keyed::residents().checkpoints::<u32>();
             let [worker, first, second] = join_busy_host(&world, bond, builds).await?;
             assert_eq!((running_on(&worker).len(), count_builds(&second).await?), (BUILDS, 0));
+            assert!(first.problems().iter().any(|problem| problem.kind == "ResidentsLopsided"));
 
             if matches!(bond, Bond::Owned) {
                 let tree = first.report(first.name(), Query::new("tree")).await?;
