@@ -52,10 +52,10 @@ impl Supervisor {
             return;
         }
 
-        match reason {
-            ExitReason::Normal => self.note_success(key, node),
-            ExitReason::Shutdown | ExitReason::NoConnection => {}
-            _ => self.note_failed_attempt(key, reason, node),
+        if *reason == ExitReason::Normal {
+            self.note_success(key, node);
+        } else if !matches!(reason, ExitReason::Shutdown | ExitReason::NoConnection) {
+            self.note_failed_attempt(key, reason, node);
         }
     }
 

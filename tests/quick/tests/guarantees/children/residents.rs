@@ -5,7 +5,7 @@ use starlings_fixtures::seeds;
 
 use super::*;
 
-const BUILDS: usize = 12;
+const BUILDS: usize = 30;
 
 /// How a build starts its step.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
