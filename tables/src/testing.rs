@@ -12,12 +12,12 @@ use crate::{Tables, TablesConfig, children};
 /// How long anything may take before a test fails.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Starts a node without a network, and returns its tables, which are in memory.
+/// Starts a node without a network, and returns its tables.
 pub(crate) async fn start(name: &str, config: TablesConfig) -> Tables {
     let instance = NodeInstance { node: name.parse().unwrap(), incarnation: Incarnation(1) };
     let node = NodeParts::new(instance).start();
     let system = Supervisor::one_for_one().child(Services::child());
-    let children = children(&node, config.in_memory()).await.unwrap();
+    let children = children(&node, config).await.unwrap();
     let system = children.into_iter().fold(system, SupervisorSpec::child);
     node.set_system(&system.start(&node).await.unwrap());
     Tables::of(&node)

@@ -49,6 +49,8 @@ impl Accounts {
             return Err(Error::BadToken);
         }
         let (account, tables) = (Account { email }, self.node.tables());
+        // Concurrent sign-ups may exceed the limit a little, so that they need not conflict.
+        let is_full = self.count()? >= ACCOUNTS_MAX;
         let signing_up = tables.try_transaction(|tx| match tx.get(&self.tokens, &hash(token))? {
             Some(owner) if owner == name => match tx.get(&self.accounts, &name)? {
                 Some(earlier) if earlier == account => Ok(()),
@@ -56,7 +58,7 @@ impl Accounts {
             },
             Some(_) => Err(Error::BadToken),
             None if tx.get(&self.accounts, &name)?.is_some() => Err(Error::NameTaken),
-            None if self.count()? >= ACCOUNTS_MAX => Err(Error::Full("accounts")),
+            None if is_full => Err(Error::Full("accounts")),
             None => {
                 tx.put(&self.accounts, &name, &account)?;
                 Ok(tx.put(&self.tokens, &hash(token), &name)?)

@@ -120,7 +120,7 @@ async fn verification_names_the_cause() {
 async fn a_backup_replaces_only_a_backup() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("backup");
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let table = tables.open::<u64, u64>("t").await.unwrap();
     for count in 1..=2 {
         table.put(&count, &0).await.unwrap();
@@ -182,7 +182,7 @@ async fn a_cancelled_backup_leaves_nothing_even_before_its_thread_ends() {
 async fn a_backup_of_another_family_is_not_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("backup");
-    let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
+    let tables = start("a@h", TablesConfig::voters(["a@h"]).in_memory()).await;
     let mut later_format = small();
     later_format[16] = 3;
     for (earlier, cause) in [(small(), "use a new path"), (later_format, "has format 3")] {
@@ -205,7 +205,7 @@ async fn a_backup_of_another_family_is_not_replaced() {
 async fn a_backup_of_a_later_version_is_not_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("backup");
-    let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
+    let tables = start("a@h", TablesConfig::voters(["a@h"]).in_memory()).await;
     let own = tables.view().unwrap().group;
     for (began, index) in [(own.began, 1000), (own.began - 1, 1000), (own.began + 1, 1)] {
         let view = View { rows: Rows::default(), index, group: Group { began, ..own } };

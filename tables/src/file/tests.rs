@@ -21,7 +21,7 @@ const IDENTITY: Identity = Identity {
 };
 
 async fn load(folder: &Path) -> (Arc<File>, Option<Saved>) {
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     File::load(folder.join("tables"), tables.node(), &[]).await.unwrap()
 }
 
@@ -339,7 +339,7 @@ async fn a_failed_step_loses_nothing_and_waits_for_a_snapshot() {
 #[tokio::test(start_paused = true)]
 async fn the_writer_saves_during_a_deletion_and_finishes_it_unasked() {
     let folder = tempfile::tempdir().unwrap();
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let node = tables.node().clone();
     let (file, _) = File::load(folder.path().join("tables"), &node, &[]).await.unwrap();
     let (few, many) = few_and_many(2, 200);

@@ -16,14 +16,14 @@ use super::records::FULL_RECORD_BYTES;
 /// The most bytes that are encrypted for one write, and so the most that wait in a connection whose socket is full.
 const WRITE_BYTES: usize = 256 << 10;
 
-pub(super) struct Encrypted {
+pub(crate) struct Encrypted {
     tls: TlsStream<Halves>,
     /// An error that has followed the bytes of the last read. A socket reports a reset only once.
     failure: Option<io::Error>,
 }
 
 impl Encrypted {
-    pub(super) fn new(mut tls: TlsStream<Halves>) -> Self {
+    pub(crate) fn new(mut tls: TlsStream<Halves>) -> Self {
         match &mut tls {
             TlsStream::Client(client) => client.get_mut().1.set_buffer_limit(Some(WRITE_BYTES)),
             TlsStream::Server(server) => server.get_mut().1.set_buffer_limit(Some(WRITE_BYTES)),

@@ -51,7 +51,7 @@ async fn a_node_keeps_the_threads_that_answer_nodes_in_real_time() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let real = in_memory(&network, "real").keep_connected("paused@test", "memory:paused");
-            let real = real.start().await.unwrap();
+            let real = real.starting().start().await.unwrap();
             until(secs(30), async || real.connected_instance(paused.name()).is_some()).await
         })
     });

@@ -152,6 +152,10 @@ impl Comparison {
     pub(crate) fn check_arguments(&self, arguments: &[u8]) -> Result<(), String> {
         self.check_types()?;
         for entry in crate::codec::by_name::entries(arguments) {
+            #[cfg_attr(
+                not(feature = "named-values"),
+                expect(unused_variables, reason = "no value is read")
+            )]
             let Some(found) = self.arguments.iter().find(|found| found.name == entry.name) else {
                 continue;
             };

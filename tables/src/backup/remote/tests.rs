@@ -34,7 +34,7 @@ fn exports_are_limited_and_each_asker_has_one() {
 async fn a_fetched_backup_equals_a_local_one() {
     let folder = tempfile::tempdir().unwrap();
     let [fetched, local] = ["fetched", "local"].map(|name| folder.path().join(name));
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let table = tables.open::<u64, String>("texts").await.unwrap();
     for key in 0..3 {
         table.put(&key, &"x".repeat(400_000)).await.unwrap();
@@ -50,14 +50,14 @@ async fn a_fetched_backup_equals_a_local_one() {
 
 #[tokio::test(start_paused = true)]
 async fn an_export_ends_when_its_asker_is_not_connected() {
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let (_sender, questions) = mpsc::channel(1);
     timeout(EXPORT_IDLE_MAX / 2, drive_export(tables, asker(1), questions)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_export_ends_when_its_asker_falls_silent() {
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let me = tables.node().instance().clone();
     let (_sender, questions) = mpsc::channel(1);
     timeout(DEADLINE, drive_export(tables, me, questions)).await.unwrap();
@@ -66,7 +66,7 @@ async fn an_export_ends_when_its_asker_falls_silent() {
 #[tokio::test(start_paused = true)]
 async fn a_node_without_a_quorum_names_the_cause_before_the_call_times_out() {
     let folder = tempfile::tempdir().unwrap();
-    let tables = start("a@h", TablesConfig::voters(["a@h", "b@h"])).await;
+    let tables = start("a@h", TablesConfig::voters(["a@h", "b@h"]).in_memory()).await;
     let refused = tables.backup_from(tables.node().name(), &folder.path().join("backup")).await;
     assert_eq!(refused.unwrap_err().kind, "NoQuorum");
     assert_eq!(folder.path().read_dir().unwrap().count(), 0);

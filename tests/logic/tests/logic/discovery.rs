@@ -69,7 +69,7 @@ async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
     let builder = |name| paused::builder(&network, name);
     let a = builder("a").start().await.unwrap();
     let go = Arc::new(Notify::new());
-    let b = builder("b").discover_by(Delayed(Arc::clone(&go))).start().await.unwrap();
+    let b = builder("b").discover_by(Delayed(Arc::clone(&go))).starting().start().await.unwrap();
     *probe.node.lock().unwrap() = Some(b.clone());
     go.notify_one();
 

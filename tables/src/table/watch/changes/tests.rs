@@ -9,7 +9,7 @@ use crate::{Tables, TablesConfig};
 type Changes = TableChanges<u64, u64>;
 
 async fn numbers() -> (Tables, Table<u64, u64>) {
-    let tables = start("a@h", TablesConfig::alone()).await;
+    let tables = start("a@h", TablesConfig::alone().in_memory()).await;
     let table = tables.open("numbers").await.unwrap();
     (tables, table)
 }

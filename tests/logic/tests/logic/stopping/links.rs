@@ -70,6 +70,7 @@ fn a_link_ends_the_stuck_handlers_of_actors_that_have_no_shutdown_time() {
         }
         sleep(ms(10)).await;
 
-        timeout(secs(6), node.shutdown()).await.unwrap();
+        // The drain takes 5 s, and so does the stop of the linked actor.
+        timeout(secs(11), node.shutdown()).await.unwrap();
     });
 }

@@ -165,7 +165,7 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
         let list = ["a@h", "b@h", "c@h"];
         let nodes = world
             .start(list, async move |it| {
-                it.tables(TablesConfig::voters(list).in_memory()).start().await
+                it.tables(TablesConfig::voters(list).in_memory()).starting().start().await
             })
             .await
             .unwrap();

@@ -36,7 +36,8 @@ fn nodes_that_a_firewall_has_always_kept_apart_report_no_problem() {
     simulate(async |world| {
         let [hub, a] = mesh(&world, ["hub", "a"], |node| node).await;
         let warnings = Warnings::listen();
-        let behind_firewall = async |builder: starlings::NodeBuilder| builder.start().await;
+        let behind_firewall =
+            async |builder: starlings::NodeBuilder| builder.starting().start().await;
         let [b] = world.start(["b"], behind_firewall).await.unwrap();
         world.partition(&[&a], &[&b]);
         sleep(secs(60)).await;

@@ -112,7 +112,7 @@ async fn neither_a_first_hello_nor_the_answer_to_another_cookie_has_a_tag() {
     let proxy = pipe.listen("memory:proxy").await.unwrap();
     let _node = replica(&network, "a").start().await.unwrap();
     let other = replica(&network, "b").cookie("the cookie of another cluster");
-    let _other = other.discover("hosts:memory:proxy").start().await.unwrap();
+    let _other = other.discover("hosts:memory:proxy").starting().start().await.unwrap();
 
     let mut tags = Vec::new();
     for _ in 0..2 {
@@ -194,7 +194,8 @@ async fn a_node_recognizes_itself_behind_a_proxy() {
     let (network, warnings) = (MemoryNetwork::default(), Warnings::listen());
     let pipe = network.pipe("proxy");
     let proxy = pipe.listen("memory:proxy").await.unwrap();
-    let node = start(&network, "a", "memory:proxy").await;
+    let node =
+        replica(&network, "a").discover("hosts:memory:proxy").starting().start().await.unwrap();
     let near = proxy.accept().await.unwrap();
     let far = pipe.dial("memory:a").await.unwrap();
     let _ =
