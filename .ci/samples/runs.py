@@ -6,7 +6,8 @@ from processes import Terminal, free_ports
 def run(program):
     with Terminal() as terminal:
         for test in program.tests:
-            terminal.start(test, folder=program.package_folder).succeeds()
+            # An upgrade step says to accept the schema lock again.
+            terminal.start(test, folder=program.package_folder, STARLINGS_SCHEMAS="accept").succeeds()
 
         if program.path in RUNS:
             RUNS[program.path](terminal, program.executables)

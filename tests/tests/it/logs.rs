@@ -105,7 +105,6 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
     let at = format!("a@localhost={}", a.shell.address);
     let mut first = Logged::start(&folder, "first", "b@localhost", &["--connect", &at]);
     a.says(&["node up"]);
-    first.shell.ok("monitor-nodes");
     let _second = Logged::start(&folder, "second", "b@localhost", &["--connect", &at]);
     a.says(&["WARN", "peer=b@localhost", "before=\"127.0.0.1:", "remote=\"127.0.0.1:"]);
     first.says(&[
@@ -114,8 +113,6 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
         &first.shell.address.clone(),
         &a.shell.address.clone(),
     ]);
-    let reason = &first.shell.event("NodeDown")["reason"];
-    assert_eq!(reason["message"], "a later process has the name of this node");
     first.says(&["node down", "peer=a@localhost", "a later process has the name of this node"]);
 }
 

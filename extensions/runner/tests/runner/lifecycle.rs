@@ -169,12 +169,18 @@ async fn a_node_starts_only_if_it_answers_at_the_address_that_it_advertises() {
     assert!(!passes(a.probes, "ready").await);
 }
 
-/// Both processes are named after this machine.
 #[tokio::test]
 async fn a_node_waits_while_a_later_process_with_its_name_has_its_advertised_address() {
     let [advertised, other] = [(); 2].map(|()| free_address().to_string());
-    let variables =
-        |listen| [MEMORY, ("COOKIE", COOKIE), ("ADVERTISE", &*advertised), ("LISTEN", listen)];
+    let variables = |listen| {
+        [
+            MEMORY,
+            ("NODE", "a@localhost"),
+            ("COOKIE", COOKIE),
+            ("ADVERTISE", &*advertised),
+            ("LISTEN", listen),
+        ]
+    };
     let (mut earlier, mut later) = (Service::new("serves"), Service::new("serves"));
     earlier.start(&variables(&other)).logs("cannot reach itself").await;
     later.start(&variables(&advertised)).ready().await;
