@@ -33,11 +33,11 @@ pub async fn while_arriving(
     let mut arrival = pin!(arrival);
     let mut latest = None;
     let mut stalled_for = Duration::ZERO;
-    while timeout(DELAY_NOTICE_INTERVAL, &mut arrival).await.is_err() {
+    while let Some(step) = wait_one_step(node, &mut arrival).await {
         node.delay_starts();
         let current = Some(progress());
         if current == latest {
-            stalled_for += DELAY_NOTICE_INTERVAL;
+            stalled_for += step;
         } else {
             latest = current;
             stalled_for = Duration::ZERO;
@@ -48,6 +48,17 @@ pub async fn while_arriving(
         }
     }
     Ok(())
+}
+
+/// Returns how much time the peers have had in this step, or `None` if their data has arrived.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a paused clock jumps ahead while other threads run the handshakes"
+)]
+async fn wait_one_step(node: &Node, arrival: impl Future<Output = ()>) -> Option<Duration> {
+    let began = node.joins_in_real_time().then(std::time::Instant::now);
+    timeout(DELAY_NOTICE_INTERVAL, arrival).await.err()?;
+    Some(began.map_or(DELAY_NOTICE_INTERVAL, |began| began.elapsed().min(DELAY_NOTICE_INTERVAL)))
 }
 
 /// Says what the node is waiting for, and what to check.

@@ -58,6 +58,10 @@ impl Threads {
         Ok(platform)
     }
 
+    pub(crate) const fn has_own(&self) -> bool {
+        !self.runtimes.is_empty()
+    }
+
     /// The clock of the threads that run handshakes and heartbeats.
     pub(crate) fn clock(&self) -> Clock {
         let clock = if self.runtimes.is_empty() { Clock::start() } else { Clock::start_real() };

@@ -32,6 +32,13 @@ impl Node {
         self.0.is_joining.load(SeqCst)
     }
 
+    /// Whether the node meets its peers in real time, even if the program has paused tokio's clock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn joins_in_real_time(&self) -> bool {
+        self.carrier().is_some_and(|carrier| carrier.has_own_threads())
+    }
+
     /// Renews the timeouts of the starts on this node. A wait for the data of peers calls this at each [`DELAY_NOTICE_INTERVAL`].
     #[doc(hidden)]
     pub fn delay_starts(&self) {

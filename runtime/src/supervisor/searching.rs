@@ -146,12 +146,13 @@ impl Look<'_> {
         let is_leaving = lifecycle.is_none_or(|lifecycle| lifecycle.has_announced_shutdown());
         let has_type_failed = failures::failed_at(node, &record.spec.type_name, &name).is_some();
         let has_child_failed = record.failed_on.contains(&name);
+        let has_start_failed = record.setbacks.is_some();
         Host {
             is_full: self.is_full(&name),
             is_evacuated: record.spec.is_placed()
                 && lifecycle.is_some_and(|lifecycle| lifecycle.evacuation().is_evacuated()),
             is_unfit: is_leaving || has_type_failed,
-            is_hopeless: is_leaving || (has_type_failed && has_child_failed),
+            is_hopeless: is_leaving || (has_type_failed && has_child_failed && has_start_failed),
             has_failed: has_child_failed && record.spec.avoids_failures(),
             health: self.health_of(&name).map_or(Health::Good, |(health, _)| health),
             is_tried: record
@@ -176,7 +177,7 @@ impl Look<'_> {
             return self.health_of(&host.node).map(|(_, improves_at)| improves_at);
         }
         // A child that has failed there itself would be stopped again and again for a move that fails.
-        if host.is_hopeless {
+        if self.record.failed_on.contains(&host.node) {
             return None;
         }
         failures::held_until(self.node, &self.record.spec.type_name, &host.node)

@@ -13,7 +13,7 @@ pub(crate) struct Host {
     pub(crate) is_evacuated: bool,
     /// Whether the node is shutting down, or the child's type has lately failed to start there.
     pub(crate) is_unfit: bool,
-    /// Whether the node is shutting down, or is unfit and this child has failed there too.
+    /// Whether the node is shutting down, or is unfit and this child fails to start there too.
     pub(crate) is_hopeless: bool,
     /// Whether the start that is in progress has failed there, and is being repeated on the other nodes.
     pub(crate) is_tried: bool,

@@ -145,3 +145,53 @@ fn slow_handlers_keep_no_actor_from_its_terminate() {
         });
     }
 }
+
+/// Calls the archive when it stops.
+struct Session(Ref<Archive>);
+
+#[actor(spawnable = false)]
+impl Session {
+    fn init(archive: Ref<Archive>) -> Self {
+        Self(archive)
+    }
+
+    async fn terminate(&mut self, _: &ExitReason) {
+        let _ = self.0.store().await;
+    }
+}
+
+struct Archive(Arc<AtomicU32>);
+
+#[actor(name = "archive", spawnable = false)]
+impl Archive {
+    fn init(stored: Arc<AtomicU32>) -> Self {
+        Self(stored)
+    }
+
+    #[cast]
+    async fn compact(&self) {
+        sleep(secs(22)).await;
+    }
+
+    #[call]
+    fn store(&self) {
+        self.0.fetch_add(1, SeqCst);
+    }
+}
+
+#[test]
+fn a_slow_actor_without_a_backlog_still_serves_the_terminate_of_a_later_child() {
+    World::seeds(1).run(async |world| {
+        let [node] = world.start(["a"], NodeBuilder::start).await?;
+        let stored = Arc::<AtomicU32>::default();
+        let (spec_of_archive, archive) =
+            spec::<Archive>(Arc::clone(&stored)).with_ref::<Archive>(&node);
+        let tree = Supervisor::one_for_one().child(spec::<Encoder>(Arc::default()));
+        tree.child(spec_of_archive).child(spec::<Session>(archive.clone())).start(&node).await?;
+
+        archive.compact()?;
+        node.shutdown_within(secs(30)).await;
+        assert_eq!(stored.load(SeqCst), 1);
+        Ok(())
+    });
+}

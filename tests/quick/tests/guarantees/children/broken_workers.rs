@@ -100,14 +100,14 @@ fn a_step_that_cannot_start_anywhere_does_not_defeat_an_evacuation() {
         let (boss, [a]) = cluster(&world, ["a"], 4).await?;
         let owner = boss.spawn::<Owner>(()).await?;
         owner.run("service".into(), Plan::Serve, ChildSpec::permanent).await??;
-        owner.run("step".into(), Plan::FailAfter(secs(10)), |step| step.attempts(2)).await??;
+        owner.run("step".into(), Plan::FailAfter(secs(10)), |step| step.attempts(3)).await??;
         let [b] = add_workers(&world, ["b"], 4).await?;
         owner.run("typo".into(), Plan::FailToStart, |step| step.attempts(5)).await??;
         sleep(secs(2)).await;
 
         a.evacuate_children().await;
         sleep(secs(35)).await;
-        assert_eq!(hosts_of("step"), ["a", "b"]);
+        assert_eq!(hosts_of("step"), ["a", "b", "b"]);
         assert_eq!(running_on(&b), ["service"]);
         Ok(())
     });
