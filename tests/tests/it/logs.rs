@@ -50,7 +50,8 @@ impl Logged {
                 return lines;
             }
             assert!(Instant::now() < deadline, "no {words:?} in {lines:#?}");
-            self.shell.ok("sleep 5");
+            // A node whose name was taken has stopped, and refuses to sleep.
+            let _ = self.shell.ask("sleep 5");
         }
     }
 }
