@@ -114,7 +114,7 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
         &first.shell.address.clone(),
         &a.shell.address.clone(),
     ]);
-    first.says(&["node down", "peer=a@localhost", "a later process has the name of this node"]);
+    first.says(&["ERROR", "shutting the node down", "peer=a@localhost", "started later"]);
 }
 
 /// Sequence: the reader of the log has exited, so every write to the log fails.
