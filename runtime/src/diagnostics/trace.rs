@@ -98,6 +98,7 @@ fn current() -> Option<Current> {
 }
 
 /// Whether a subscriber has enabled traces for all messages.
+#[inline]
 fn is_enabled() -> bool {
     tracing::enabled!(target: TRACE_TARGET, Level::TRACE)
 }
