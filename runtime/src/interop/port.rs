@@ -36,8 +36,13 @@ pub(super) fn send_call<A: Actor, R: Send + 'static>(
 
     async move {
         let watched = Arc::clone(&port);
-        let call = call.send_with_backpressure(move || watched.is_wanted()).await;
+        let mut call = call.send_with_backpressure(move || watched.is_wanted()).await;
+        let departure = call.departure.take();
         node.task(answer(node.clone(), call, port));
+
+        if let Some(departure) = departure {
+            let _ = departure.await;
+        }
     }
 }
 

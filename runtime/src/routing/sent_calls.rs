@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::router::Router;
 use crate::ordered::OrdMap;
@@ -20,6 +21,8 @@ pub(super) struct SentCall {
     /// The lane of the sender, whose later messages must stay behind the call.
     pub(super) lane: LaneKey,
     repeats: Repeats,
+    /// Dropped when a call to a pid has left this node. Its sender holds back later messages until then.
+    departure: Mutex<Option<oneshot::Sender<()>>>,
 }
 
 enum Repeats {
@@ -41,7 +44,8 @@ impl Router {
         let number = self.context.node.next_ref();
 
         latest.0.lock().insert(lane.0, number);
-        SentCall { lane, repeats: Repeats::WhileLatest { latest, number } }
+        let repeats = Repeats::WhileLatest { latest, number };
+        SentCall { lane, repeats, departure: Mutex::default() }
     }
 
     /// Unlists the current sender's call, because a cast or an awaited call follows it. Call this before the route is locked
@@ -63,8 +67,13 @@ impl RetryableCalls {
 
 impl SentCall {
     #[cfg(feature = "ractor")]
-    pub(super) fn relayed(is_awaited: IsAwaited) -> Self {
-        Self { lane: LaneKey::of_sender(), repeats: Repeats::WhileAwaited(is_awaited) }
+    pub(super) fn relayed(is_awaited: IsAwaited, departure: Option<oneshot::Sender<()>>) -> Self {
+        let repeats = Repeats::WhileAwaited(is_awaited);
+        Self { lane: LaneKey::of_sender(), repeats, departure: Mutex::new(departure) }
+    }
+
+    pub(super) fn note_departure(&self) {
+        self.departure.lock().take();
     }
 
     pub(super) fn is_latest(&self) -> bool {

@@ -34,9 +34,10 @@ pub(super) async fn attempt(
         // The session could close before the answer, and the caller would not know that nobody has handled the call.
         Instance::Remote(pid) if pid.home().has_said_farewell() => return None,
         Instance::Remote(pid) => {
-            let mut sent = call.send_remote(pid, timeout, CallRole::RepeatableAttempt);
-            if sent == Err(CallError::Overloaded) && call.outlasts_overload() {
-                sent = Box::pin(send_when_resumed(pid, call, timeout)).await;
+            let role = CallRole::RepeatableAttempt;
+            let mut sent = call.send_remote(pid, timeout, role);
+            if must_wait_for_room(&sent, call) {
+                sent = Box::pin(send_when_resumed(pid, call, timeout, role)).await;
             }
             match sent {
                 Ok(()) => None,
@@ -70,11 +71,16 @@ pub(super) async fn attempt(
     None
 }
 
+fn must_wait_for_room(sent: &Result<(), CallError>, call: &dyn AnyCall) -> bool {
+    matches!(sent, Err(CallError::Overloaded)) && call.outlasts_overload()
+}
+
 /// Sends a call once the actor's node accepts messages for it again. If this fails, nothing was sent.
 async fn send_when_resumed(
     to: &AnyPid,
     call: &mut dyn AnyCall,
     timeout: Duration,
+    role: CallRole,
 ) -> Result<(), CallError> {
     let until = Instant::now() + timeout;
     let method = call.message().identify(to.home())?.key;
@@ -86,7 +92,7 @@ async fn send_when_resumed(
 
         let left = until.saturating_duration_since(Instant::now());
         let limit = if timeout == NO_DEADLINE { NO_DEADLINE } else { left };
-        match call.send_remote(to, limit, CallRole::RepeatableAttempt) {
+        match call.send_remote(to, limit, role) {
             // The actor is paused again, or the queue to its node is at its limit.
             Err(CallError::Overloaded) if !left.is_zero() => {
                 retry.wait(std::future::pending()).await;
@@ -109,7 +115,15 @@ pub(super) async fn send_once(
             call.send_local(Arc::clone(cell), ReturnSlot::new(to.pid().serial()), timeout);
         }
         Instance::Remote(pid) => {
-            if let Err(error) = call.send_remote(pid, timeout, CallRole::Attempt) {
+            let mut sent = call.send_remote(pid, timeout, CallRole::Attempt);
+            if must_wait_for_room(&sent, call) {
+                sent = Box::pin(send_when_resumed(pid, call, timeout, CallRole::Attempt)).await;
+            }
+            if let Some(sent_call) = call.sent() {
+                sent_call.note_departure();
+            }
+
+            if let Err(error) = sent {
                 // Spend budget, or a retry loop would never yield.
                 tokio::task::coop::consume_budget().await;
                 return Err(error.into());

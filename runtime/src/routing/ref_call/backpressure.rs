@@ -4,13 +4,14 @@ use std::future::{pending, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tokio::sync::oneshot;
+
 use super::RefCall;
 use super::sent::{Answering, Begun};
 use crate::actor::Actor;
 use crate::error::reference::RefError;
-use crate::message::erased::{ActorType, AnyMessage, Typed};
+use crate::message::erased::ActorType;
 use crate::proto::retry::POLL_INTERVAL;
-use crate::remote::backpressure::ReceiverKey;
 use crate::routing::router::{Instance, Mode, Router};
 use crate::routing::sent_calls::SentCall;
 
@@ -18,6 +19,8 @@ use crate::routing::sent_calls::SentCall;
 pub(crate) struct RelayedCall<R> {
     /// A task must poll this, because later messages may wait behind the call.
     pub(crate) answer: Answering<R>,
+    /// For a pid on another node, this ends when the call has left. Later messages could overtake it until then.
+    pub(crate) departure: Option<oneshot::Receiver<()>>,
     is_given_up: Arc<AtomicBool>,
 }
 
@@ -40,6 +43,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             return self.relay(Router::note_sent_call);
         };
 
+        let (mut departing, mut departure) = (None, None);
         match &router.mode {
             // A call without a deadline would overtake the casts that a full mailbox holds up.
             Mode::Successive => {
@@ -53,20 +57,15 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             }
             Mode::Pool(_) => {}
             Mode::Fixed(_) => {
-                if let Some(Instance::Remote(pid)) = router.target() {
-                    let mut message = Typed::<A>::new(self.message);
-                    let method = (&message as &dyn AnyMessage).identify(pid.home());
-                    self.message = message.take();
-
-                    if let Ok(key) = method.map(|method| method.key) {
-                        pid.home().pauses.ready(ReceiverKey::of_actor(pid.serial()), key).await;
-                    }
+                if let Some(Instance::Remote(_)) = router.target() {
+                    (departing, departure) = Some(oneshot::channel()).unzip();
                 }
             }
         }
 
         self.target = self.target.without_deadline();
-        self.relay(|_| SentCall::relayed(Box::new(is_awaited)))
+        let call = self.relay(|_| SentCall::relayed(Box::new(is_awaited), departing));
+        RelayedCall { departure, ..call }
     }
 
     fn relay(self, note: impl FnOnce(&Router) -> SentCall) -> RelayedCall<R> {
@@ -75,6 +74,6 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             Begun::Running { rest, .. } => rest,
             Begun::Ended(answer) => Box::pin(ready(answer)),
         };
-        RelayedCall { answer, is_given_up }
+        RelayedCall { answer, departure: None, is_given_up }
     }
 }

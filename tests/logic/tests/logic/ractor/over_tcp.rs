@@ -30,6 +30,25 @@ async fn a_burst_arrives_whole_and_a_panic_has_its_reason() -> Outcome {
     Ok(())
 }
 
+/// The mailbox fills up again and again, so some pauses arrive just as a call is being sent.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn calls_among_casts_keep_their_places_under_backpressure() -> Outcome {
+    let (a, b) = two_nodes().await?;
+    let (_, till) = far_till(&a, &b).await?;
+    let mut totals = Vec::new();
+    for _ in 0..10_000 {
+        let (port, total) = tokio::sync::oneshot::channel();
+        cast!(till, TillMsg::Add(1))?;
+        cast!(till, TillMsg::Total(port.into()))?;
+        totals.push(total);
+    }
+
+    for (expected, total) in (1..).zip(totals) {
+        assert_eq!(total.await, Ok(expected));
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn one_address_answers_after_each_of_many_panics() -> Outcome {
     let (a, b) = two_nodes().await?;
