@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 120
     # The tests install Debian's packages, and make network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v6

@@ -30,7 +30,7 @@ pub(crate) async fn serve(name: &str, file: &str, first_id: u64, peers: &[String
     println!("{name}={}", node.address().ok_or("the node is not listening")?);
     let transfers = async {
         let ledger = Ledger::open(&node).await?;
-        for id in first_id.. {
+        for id in first_id..u64::MAX {
             let chance = id.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
             let (from, to) = (chance % ACCOUNTS, chance / ACCOUNTS % ACCOUNTS);
             let made = ledger.transfer(id, &Transfer { from, to, amount: 1 + id % 30 }).await;

@@ -1,6 +1,6 @@
 # The lobby's image. Its build context is the root of the workspace:
 #   docker build --file examples/lobby/Dockerfile --tag lobby:1 .
-FROM rust:1.95-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /app
 COPY . .
 # The caches keep the dependencies between builds. They are not part of the image, so the program is copied out.

@@ -231,6 +231,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         result
     }
 
+    /// Passes the lock to a thread that waits for it. A long series of changes calls this in between, because the lock is not fair.
+    pub fn give_way(&self) {
+        MutexGuard::unlock_fair(self.machine.lock());
+    }
+
     /// Like [`Driver::apply`], but fails if the service is not running, because the change would then reach no other node.
     ///
     /// # Errors

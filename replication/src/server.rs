@@ -301,12 +301,14 @@ macro_rules! server {
 
 server!(
     /// The server of one service, on the program's threads.
-    Server, service_thread = false
+    Server,
+    service_thread = false
 );
 
 server!(
     /// The server of one service, on the service thread.
-    ServerApart, service_thread = true
+    ServerApart,
+    service_thread = true
 );
 
 /// Intercepts the request to stop a server, so that its service can leave while the server still sends and receives for it.

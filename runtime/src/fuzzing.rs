@@ -6,6 +6,7 @@ pub mod named;
 use bytes::Bytes;
 
 use crate::actor::events::MonitorRef;
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::codec::{self, MethodKey, MethodRef, context};
 use crate::diagnostics::trace::Trace;
@@ -49,7 +50,7 @@ pub fn splits(envelope: &[u8]) -> bool {
 #[must_use]
 pub fn takes_arguments(payload: &[u8]) -> bool {
     type Arguments = (Bytes, u16, Bytes);
-    fn take(mut rest: &[u8]) -> Result<(Arguments, &[u8]), postcard::Error> {
+    fn take(mut rest: &[u8]) -> Result<(Arguments, &[u8]), WireError> {
         let first = codec::take_argument(&mut rest)?;
         let second = codec::take_argument(&mut rest)?;
         let third = codec::take_argument(&mut rest)?;

@@ -407,7 +407,7 @@ impl Tx<'_> {
 
     /// Adds a command. The caller has checked that all members understand it.
     pub(crate) fn command(&mut self, command: &Command<'_>) {
-        self.command = postcard::to_allocvec(command).ok();
+        self.command = postcard::to_vec(command).ok();
         if let Command::Add { table, key, .. } = *command {
             self.added_to = Some(Contested::row(&table.into(), key.to_vec()));
         }

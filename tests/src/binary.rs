@@ -3,8 +3,6 @@
 //! Cargo does not build those for a test, so the first call runs cargo, which is quick when nothing has changed.
 //! `STARLINGS_PREBUILT` skips that; `.ci/tests` sets it, because it has built them already.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;

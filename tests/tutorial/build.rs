@@ -62,8 +62,7 @@ fn follow(page: &str, mut files: Files) -> Result<Vec<Step>> {
 fn apply_listings(section: &str, files: &mut Files) -> Result<()> {
     // The parts alternate between prose and the content of a code block.
     let parts: Vec<&str> = section.split("```").collect();
-    for pair in parts.chunks_exact(2) {
-        let [before, block] = pair else { continue };
+    for [before, block] in parts.as_chunks().0 {
         let Some((language @ ("rust" | "diff"), code)) = block.split_once('\n') else {
             continue;
         };

@@ -93,7 +93,7 @@ pub fn unpack(body: &[u8]) -> Option<Vec<u8>> {
 #[must_use]
 pub fn resumption_messages(bytes: &[u8]) -> Vec<Vec<u8>> {
     fn again<M: serde::Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<Vec<u8>> {
-        postcard::to_allocvec(&wire::decode::<M>(bytes)?).ok()
+        postcard::to_vec(&wire::decode::<M>(bytes)?).ok()
     }
     let decoders = [again::<Offer>, again::<Request>, again::<Answer>, again::<Receipt>];
     decoders.into_iter().filter_map(|again| again(bytes)).collect()

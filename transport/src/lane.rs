@@ -13,6 +13,7 @@
 //! cost its sender a system call, and nothing would ever be batched.
 
 use parking_lot::Mutex;
+use starlings_runtime::WireError;
 use starlings_runtime::service::WaitList;
 use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::sync::Notify;
@@ -148,7 +149,7 @@ pub(crate) enum AppendError {
     /// See [`TooLarge`](starlings_runtime::OutletError::TooLarge).
     TooLarge,
     /// See [`Encode`](starlings_runtime::OutletError::Encode).
-    Encode(postcard::Error),
+    Encode(WireError),
     /// The hard limit is exceeded: the session has to end.
     Overflowed,
 }

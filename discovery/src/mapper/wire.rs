@@ -75,7 +75,7 @@ impl Entry {
 
 fn covered(NamedNode { node, address, .. }: &NamedNode, incarnation: Incarnation) -> Vec<u8> {
     // Encoding strings and numbers cannot fail.
-    postcard::to_allocvec(&(node, address, incarnation)).unwrap_or_default()
+    postcard::to_vec(&(node, address, incarnation)).unwrap_or_default()
 }
 
 /// A request to the port mapper. New variants go last.
@@ -102,7 +102,7 @@ pub(super) enum Answer {
 }
 
 pub(super) async fn send(stream: &mut TcpStream, message: &impl Serialize) -> io::Result<()> {
-    let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
+    let message = postcard::to_vec(message).map_err(io::Error::other)?;
     let length = u32::try_from(message.len()).map_err(io::Error::other)?;
     stream.write_all(&[&MAGIC[..], &length.to_le_bytes(), &message].concat()).await
 }

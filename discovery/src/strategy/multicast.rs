@@ -273,7 +273,7 @@ impl Listener {
             let node = here.node.clone();
             let address = here.address.clone();
             let said = Said { node, number: self.number, address, asks };
-            let mut bytes = postcard::to_allocvec(&said).unwrap_or_default();
+            let mut bytes = postcard::to_vec(&said).unwrap_or_default();
             here.seal.seal(&mut bytes);
             bytes
         };
@@ -420,7 +420,7 @@ mod tests {
             let address = Some(address.to_owned());
             Said { node: other.node.clone(), number, address, asks: false }
         };
-        let mut sealed = postcard::to_allocvec(&said(1, "h:1")).unwrap();
+        let mut sealed = postcard::to_vec(&said(1, "h:1")).unwrap();
         other.seal.seal(&mut sealed);
         assert_eq!(read(&other.seal, &sealed), Some(said(1, "h:1")));
         for len in 0..sealed.len() {

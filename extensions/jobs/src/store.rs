@@ -311,7 +311,7 @@ stored_as_bytes!(Ended, Key, WorkerId);
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     // Most rows fit, so the buffer does not have to grow.
-    postcard::to_io(value, Vec::with_capacity(96)).unwrap_or_default()
+    postcard::serialize_with_flavor(value, Vec::with_capacity(96)).unwrap_or_default()
 }
 
 pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, TableError> {

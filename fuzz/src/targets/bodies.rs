@@ -12,7 +12,7 @@ fn checked<M: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
     bytes: &[u8],
 ) -> Option<M> {
     let message: M = decode(bytes)?;
-    let again = postcard::to_allocvec(&message).expect("a message");
+    let again = postcard::to_vec(&message).expect("a message");
     assert_eq!(decode::<M>(&again).as_ref(), Some(&message), "encoded again");
     Some(message)
 }

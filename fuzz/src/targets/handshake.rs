@@ -49,12 +49,12 @@ pub fn run(bytes: &[u8]) {
     for part in parts(bytes) {
         let opening = Opening::decode(part);
         if let Opening::Hello(hello) = &opening {
-            let again = postcard::to_allocvec(hello).expect("a hello");
+            let again = postcard::to_vec(hello).expect("a hello");
             assert_eq!(Opening::decode(&again), opening, "encoded again");
         }
         let mut message = decode::<Handshake>(part);
         if let Some(message) = &message {
-            let again = postcard::to_allocvec(message).expect("a message");
+            let again = postcard::to_vec(message).expect("a message");
             assert_eq!(decode::<Handshake>(&again).as_ref(), Some(message), "encoded again");
         }
         dialler.handle(message.clone(), &mut from_dialler);

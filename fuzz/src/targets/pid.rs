@@ -5,7 +5,7 @@ use starlings_runtime::{AnyPid, NodeId, PidText, decode};
 /// Parses the input as an encoded pid, and as text.
 pub fn run(bytes: &[u8]) {
     if let Ok(pid) = decode::<AnyPid>(bytes) {
-        let again = postcard::to_allocvec(&pid).expect("a pid");
+        let again = postcard::to_vec(&pid).expect("a pid");
         assert_eq!(decode::<AnyPid>(&again).as_ref(), Ok(&pid), "encoded again");
         assert_eq!(format!("{pid:?}").parse().as_ref(), Ok(&pid), "as text");
     }

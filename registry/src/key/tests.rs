@@ -8,9 +8,9 @@ fn bounds_hold_when_made_and_when_decoded() {
     assert!(Metadata::new(&[0; METADATA_BYTES_MAX]).is_ok());
     assert!(Metadata::new(&[0; METADATA_BYTES_MAX + 1]).is_err());
 
-    let long = postcard::to_stdvec(&"k".repeat(KEY_BYTES_MAX + 1)).unwrap();
+    let long = postcard::to_vec(&"k".repeat(KEY_BYTES_MAX + 1)).unwrap();
     assert!(postcard::from_bytes::<Key>(&long).is_err());
-    let long = postcard::to_stdvec(&vec![0_u8; METADATA_BYTES_MAX + 1]).unwrap();
+    let long = postcard::to_vec(&vec![0_u8; METADATA_BYTES_MAX + 1]).unwrap();
     assert!(postcard::from_bytes::<Metadata>(&long).is_err());
 }
 

@@ -3,7 +3,7 @@
 //! `redb` writes to a file when it opens it, and writes a lot when it repairs it. A damaged file must stay as it was
 //! found, so the database is first opened on this backend.
 
-use std::io::{Error, ErrorKind, Result};
+use std::io::{self, Error, ErrorKind};
 use std::ops::Bound;
 
 use parking_lot::Mutex;
@@ -30,7 +30,7 @@ struct Written {
 }
 
 impl CopyOnWrite {
-    pub(super) fn new(file: Kept) -> Result<Self> {
+    pub(super) fn new(file: Kept) -> io::Result<Self> {
         let len = file.len()?;
         Ok(Self {
             file,
@@ -38,7 +38,7 @@ impl CopyOnWrite {
         })
     }
 
-    fn read(&self, written: &Written, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, written: &Written, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let end = offset.saturating_add(out.len() as u64);
         if end > written.len {
             return Err(Error::from(ErrorKind::UnexpectedEof));
@@ -68,15 +68,15 @@ fn copy(from: &[u8], from_offset: u64, to: &mut [u8], to_offset: u64) {
 }
 
 impl StorageBackend for CopyOnWrite {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.written.lock().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
-        self.read(&self.written.lock(), offset, out)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.read(&self.written.lock(), offset, out)?)
     }
 
-    fn set_len(&self, len: u64) -> Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         if len < written.len {
             let cut = written.blocks.split_off(&(len / BLOCK_BYTES));
@@ -92,11 +92,11 @@ impl StorageBackend for CopyOnWrite {
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         let end = offset.saturating_add(data.len() as u64);
         for block in offset / BLOCK_BYTES..end.div_ceil(BLOCK_BYTES) {
@@ -116,33 +116,35 @@ impl StorageBackend for CopyOnWrite {
         Ok(())
     }
 
-    fn close(&self) -> Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.file.try_lock_range(start, end)
     }
 
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn try_lock_shared_range(
+        &self,
+        start: Bound<u64>,
+        end: Bound<u64>,
+    ) -> Result<bool, BackendError> {
         self.file.try_lock_shared_range(start, end)
     }
 
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         self.file.lock_range(start, end)
     }
 
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         self.file.lock_shared_range(start, end)
     }
 
-    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         self.file.unlock_range(start, end)
     }
 
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.file.query_lock_range(start, end)
     }
 }
-
-type LockResult<T> = std::result::Result<T, BackendError>;

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{ErrorKind, Result};
+use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -25,7 +25,6 @@ const LINKS_MAX: usize = 40;
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 type Range = (Bound<u64>, Bound<u64>);
-type LockResult<T> = std::result::Result<T, BackendError>;
 
 /// An open file, or the part of it that begins at an offset.
 ///
@@ -55,10 +54,10 @@ struct Inner {
 }
 
 impl Inner {
-    fn sync(&self) -> Result<()> {
+    fn sync(&self) -> io::Result<()> {
         let _syncing = self.syncing.lock();
         let count = self.pages.lock().prepare_sync(&*self.backend)?;
-        let synced = self.backend.sync_data();
+        let synced = self.backend.sync_data().map_err(io::Error::from);
         let mut pages = self.pages.lock();
         if let Err(error) = &synced {
             self.release_reserve_after(error);
@@ -70,7 +69,7 @@ impl Inner {
     }
 
     /// Makes a change, and repeats it if the disk is full and has a reserve.
-    fn change(&self, change: impl Fn(&mut Pages) -> Result<()>) -> Result<()> {
+    fn change(&self, change: impl Fn(&mut Pages) -> io::Result<()>) -> io::Result<()> {
         let mut pages = self.pages.lock();
         match change(&mut pages) {
             Err(error) if self.release_reserve_after(&error) => change(&mut pages),
@@ -78,7 +77,7 @@ impl Inner {
         }
     }
 
-    fn release_reserve_after(&self, error: &std::io::Error) -> bool {
+    fn release_reserve_after(&self, error: &io::Error) -> bool {
         matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
             && self.reserve.get().is_some_and(|reserve| reserve.set_len(0).is_ok())
     }
@@ -89,7 +88,7 @@ impl Inner {
 ///
 /// # Errors
 /// Fails if the current directory cannot be determined.
-pub fn place_of(path: &Path) -> Result<PathBuf> {
+pub fn place_of(path: &Path) -> io::Result<PathBuf> {
     let mut path = std::path::absolute(path)?;
     for _ in 0..LINKS_MAX {
         let Ok(target) = fs::read_link(&path) else { break };
@@ -104,7 +103,7 @@ pub fn place_of(path: &Path) -> Result<PathBuf> {
 /// # Errors
 /// Fails if the current directory cannot be determined.
 #[doc(hidden)]
-pub fn place_on(platform: &Platform, path: &Path) -> Result<PathBuf> {
+pub fn place_on(platform: &Platform, path: &Path) -> io::Result<PathBuf> {
     if platform.simulator().is_some() { std::path::absolute(path) } else { place_of(path) }
 }
 
@@ -113,7 +112,7 @@ impl Kept {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn open_or_make(path: &Path) -> std::result::Result<Self, super::Failure> {
+    pub fn open_or_make(path: &Path) -> Result<Self, super::Failure> {
         Self::open_real(path, &[])
     }
 
@@ -126,7 +125,7 @@ impl Kept {
         platform: &Platform,
         path: &Path,
         prefix: &[u8],
-    ) -> std::result::Result<Self, super::Failure> {
+    ) -> Result<Self, super::Failure> {
         let Some(simulator) = platform.simulator() else { return Self::open_real(path, prefix) };
         let path = place_on(platform, path)?;
         let simulated: Arc<dyn SimulatedFile> = simulator.open_file(&path)?.into();
@@ -139,7 +138,7 @@ impl Kept {
         Ok(file)
     }
 
-    fn open_real(path: &Path, prefix: &[u8]) -> std::result::Result<Self, super::Failure> {
+    fn open_real(path: &Path, prefix: &[u8]) -> Result<Self, super::Failure> {
         let path = place_of(path)?;
         if !path.try_exists()? {
             super::make_with_prefix(&path, prefix)?;
@@ -151,9 +150,9 @@ impl Kept {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
+    pub fn open(path: &Path) -> Result<Self, DatabaseError> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
-        let backend = Box::new(FileBackend::new(file.try_clone()?)?);
+        let backend = Box::new(FileBackend::new(file.try_clone()?));
         Ok(Self::new(path.to_owned(), Some(file), backend))
     }
 
@@ -195,7 +194,7 @@ impl Kept {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn is_in_place(&self) -> Result<Option<bool>> {
+    pub fn is_in_place(&self) -> io::Result<Option<bool>> {
         let Some(file) = &self.inner.file else { return Ok(Some(true)) };
         match is_at(file, &self.inner.path) {
             Ok(is_same) => Ok(Some(is_same)),
@@ -204,7 +203,18 @@ impl Kept {
         }
     }
 
-    fn lock(&self, range: Range, lock: impl FnOnce() -> LockResult<bool>) -> LockResult<bool> {
+    fn verify(&self, at: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        if self.is_verified {
+            self.inner.pages.lock().verify(at, bytes)?;
+        }
+        Ok(())
+    }
+
+    fn lock(
+        &self,
+        range: Range,
+        lock: impl FnOnce() -> Result<bool, BackendError>,
+    ) -> Result<bool, BackendError> {
         let mut locked = self.inner.locked.lock();
         let is_locked = locked.contains(&range) || lock()?;
         if is_locked {
@@ -225,7 +235,7 @@ impl Drop for Inner {
 }
 
 #[cfg(unix)]
-fn is_at(file: &File, path: &Path) -> Result<bool> {
+fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt as _;
     let named = path.metadata()?;
     let open = file.metadata()?;
@@ -234,68 +244,72 @@ fn is_at(file: &File, path: &Path) -> Result<bool> {
 
 /// Rust opens files with `FILE_SHARE_DELETE`, so an open file can be renamed or replaced on Windows too.
 #[cfg(windows)]
-fn is_at(file: &File, path: &Path) -> Result<bool> {
+fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     Ok(same_file::Handle::from_path(path)? == same_file::Handle::from_file(file.try_clone()?)?)
 }
 
 /// Other systems give files no identity.
 #[cfg(not(any(unix, windows)))]
-fn is_at(_: &File, path: &Path) -> Result<bool> {
+fn is_at(_: &File, path: &Path) -> io::Result<bool> {
     path.metadata().map(|_| true)
 }
 
 impl StorageBackend for Kept {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.inner.backend.len()?.saturating_sub(self.offset))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let at = self.offset.saturating_add(offset);
         self.inner.backend.read(at, out)?;
-        if self.is_verified { self.inner.pages.lock().verify(at, out) } else { Ok(()) }
+        self.verify(at, out)
     }
 
-    fn set_len(&self, len: u64) -> Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let len = self.offset.saturating_add(len);
-        self.inner.change(|pages| pages.set_len(&*self.inner.backend, len))
+        Ok(self.inner.change(|pages| pages.set_len(&*self.inner.backend, len))?)
     }
 
-    fn sync_data(&self) -> Result<()> {
-        self.inner.sync()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.inner.sync()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if self.inner.pages.lock().unsynced_bytes >= UNSYNCED_BYTES_MAX {
             self.inner.sync()?;
         }
         let at = self.offset.saturating_add(offset);
         self.inner.change(|pages| pages.write(&*self.inner.backend, at, data))?;
-        if self.is_verified { self.inner.pages.lock().verify(at, data) } else { Ok(()) }
+        self.verify(at, data)
     }
 
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.lock((start, end), || self.inner.backend.try_lock_range(start, end))
     }
 
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn try_lock_shared_range(
+        &self,
+        start: Bound<u64>,
+        end: Bound<u64>,
+    ) -> Result<bool, BackendError> {
         self.lock((start, end), || self.inner.backend.try_lock_shared_range(start, end))
     }
 
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         self.lock((start, end), || self.inner.backend.lock_range(start, end).map(|()| true))
             .map(|_| ())
     }
 
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
         let lock = || self.inner.backend.lock_shared_range(start, end).map(|()| true);
         self.lock((start, end), lock).map(|_| ())
     }
 
-    fn unlock_range(&self, _start: Bound<u64>, _end: Bound<u64>) -> LockResult<()> {
+    fn unlock_range(&self, _start: Bound<u64>, _end: Bound<u64>) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
         self.inner.backend.query_lock_range(start, end)
     }
 }
@@ -310,21 +324,21 @@ mod tests {
     struct FailsOnce(Arc<Mutex<Vec<Option<u64>>>>);
 
     impl StorageBackend for FailsOnce {
-        fn len(&self) -> Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             Ok(u64::MAX)
         }
-        fn read(&self, _offset: u64, _out: &mut [u8]) -> Result<()> {
+        fn read(&self, _offset: u64, _out: &mut [u8]) -> Result<(), BackendError> {
             Ok(())
         }
-        fn set_len(&self, _len: u64) -> Result<()> {
+        fn set_len(&self, _len: u64) -> Result<(), BackendError> {
             Ok(())
         }
-        fn sync_data(&self) -> Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             let is_first = !self.0.lock().contains(&None);
             self.0.lock().push(None);
-            if is_first { Err(ErrorKind::Other.into()) } else { Ok(()) }
+            if is_first { Err(io::Error::from(ErrorKind::Other).into()) } else { Ok(()) }
         }
-        fn write(&self, offset: u64, _data: &[u8]) -> Result<()> {
+        fn write(&self, offset: u64, _data: &[u8]) -> Result<(), BackendError> {
             self.0.lock().push(Some(offset));
             Ok(())
         }

@@ -46,7 +46,7 @@ impl Pages {
 
     pub(super) fn set_len(&mut self, file: &dyn StorageBackend, len: u64) -> Result<()> {
         self.checksums.truncate(page_of(len));
-        file.set_len(len)
+        Ok(file.set_len(len)?)
     }
 
     /// Compares the whole pages among these bytes with their checksums, and records the checksums that are unknown.

@@ -128,7 +128,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Message<'_>>, BadBatch> {
 
 /// Encodes fields. The types that services send always encode; an error would return no bytes, which no reader accepts.
 pub fn encode(fields: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(fields).unwrap_or_default()
+    postcard::to_vec(fields).unwrap_or_default()
 }
 
 /// Appends a varint.
@@ -150,7 +150,7 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 pub(super) fn put_encoded(out: &mut Vec<u8>, fields: &impl Serialize, bias: u64) {
     let at = out.len();
     out.push(0);
-    if postcard::to_extend(fields, Appending(out)).is_err() {
+    if postcard::to_extend(fields, out).is_err() {
         out.truncate(at + 1);
     }
 
@@ -161,15 +161,6 @@ pub(super) fn put_encoded(out: &mut Vec<u8>, fields: &impl Serialize, bias: u64)
         let mut varint = Vec::new();
         put_number(&mut varint, number);
         out.splice(at..=at, varint);
-    }
-}
-
-/// Lets postcard append to a buffer that it does not own.
-struct Appending<'a>(&'a mut Vec<u8>);
-
-impl Extend<u8> for Appending<'_> {
-    fn extend<I: IntoIterator<Item = u8>>(&mut self, bytes: I) {
-        self.0.extend(bytes);
     }
 }
 

@@ -15,7 +15,7 @@ use std::slice::Iter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 
 use self::stem::Stem;
 
@@ -79,7 +79,7 @@ impl Revisions {
 }
 
 /// Stored inline, so that a lookup follows one pointer per level. The extra slot holds the overflow before a split.
-type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
+type Slots<T> = SmallVec<T, { WIDTH_MAX + 1 }>;
 
 #[derive(Debug, Clone)]
 struct Node<T> {
@@ -103,7 +103,7 @@ struct Branch<T> {
     /// The keys of child `n + 1` begin at separator `n`. Most copies of a branch share its separators.
     separators: Arc<Vec<Separator>>,
     /// The prefix of each separator.
-    prefixes: SmallVec<[u64; WIDTH_MAX]>,
+    prefixes: SmallVec<u64, WIDTH_MAX>,
     children: Slots<Arc<Node<T>>>,
 }
 
@@ -222,7 +222,7 @@ impl<T: Item> Tree<T> {
         if let Some((separator, right)) = root.split(true, &mut revisions) {
             let content = Content::Branch(Branch {
                 height: root.height() + 1,
-                prefixes: SmallVec::from_slice(&[key_prefix(&separator)]),
+                prefixes: SmallVec::from([key_prefix(&separator)]),
                 children: [Arc::clone(&self.root), right].into_iter().collect(),
                 separators: Arc::new(vec![separator]),
             });
@@ -509,7 +509,7 @@ impl<T: Item> Branch<T> {
     }
 }
 
-fn split_off<A: Array>(slots: &mut SmallVec<A>, at: usize) -> SmallVec<A> {
+fn split_off<T, const N: usize>(slots: &mut SmallVec<T, N>, at: usize) -> SmallVec<T, N> {
     let rest = slots.drain(at..).collect();
     // Two neighbours that were merged may have outgrown their node.
     slots.shrink_to_fit();

@@ -24,6 +24,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::call::open_calls::OpenCall;
 use crate::call::reply::Reply;
 use crate::codec::Refused;
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::error::CallError;
 use crate::escaped::Escaped;
@@ -122,7 +123,7 @@ impl<T: Send + 'static> ItemStream<T> {
 
     /// Encodes the reply to a streaming call from another node. The macro's code calls this.
     #[doc(hidden)]
-    pub fn export(&self, out: &mut Envelope) -> Result<(), postcard::Error> {
+    pub fn export(&self, out: &mut Envelope) -> Result<(), WireError> {
         if let Rest::Exported(export) = &self.rest {
             return export.encode(out);
         }
@@ -131,7 +132,7 @@ impl<T: Send + 'static> ItemStream<T> {
 
     /// Decodes what [`ItemStream::export`] has encoded.
     #[doc(hidden)]
-    pub fn import(bytes: &[u8], take_item: TakeItem<T>) -> Result<Self, postcard::Error> {
+    pub fn import(bytes: &[u8], take_item: TakeItem<T>) -> Result<Self, WireError> {
         Ok(Self::of(Rest::Remote(Puller::decode(bytes, take_item)?)))
     }
 

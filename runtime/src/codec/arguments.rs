@@ -11,12 +11,12 @@
 use std::any::{Any, TypeId};
 
 use bytes::Bytes;
-use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::nesting::LEVELS_MAX;
 use super::{Refused, append_observed, by_name, context, put_varint, take_fixed};
+use crate::codec::WireError;
 use crate::codec::envelope::{Envelope, SHARED_BYTES_MIN};
 use crate::codec::round_trip::{RoundTrip, Sent};
 
@@ -28,7 +28,7 @@ use crate::codec::round_trip::{RoundTrip, Sent};
 pub(crate) fn append_argument<T: Serialize + 'static>(
     value: &T,
     out: &mut Envelope,
-) -> Result<(), Error> {
+) -> Result<(), WireError> {
     append_by(value, out, |value, out| append_observed(value, out, (), LEVELS_MAX))
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn append_checked<T: Serialize + DeserializeOwned + 'static>(
     trip: &RoundTrip,
     value: &T,
     out: &mut Envelope,
-) -> Result<(), Error> {
+) -> Result<(), WireError> {
     let mut is_marked = false;
     append_by(value, out, |value, out| {
         trip.append(value, out).map(|form| is_marked = form == Sent::Marked)
@@ -56,12 +56,15 @@ fn append_by<T: 'static>(
     value: &T,
     out: &mut Envelope,
     append: impl FnOnce(&T, &mut Vec<u8>) -> Result<(), Refused>,
-) -> Result<(), Error> {
+) -> Result<(), WireError> {
     let bytes: Option<&Bytes> = (value as &dyn Any).downcast_ref();
     let Some(bytes) = bytes else {
         return append(value, out.end()).map_err(|refused| out.refuse(refused));
     };
-    put_varint(bytes.len().try_into().map_err(|_| Error::SerializeSeqLengthUnknown)?, out.end());
+    put_varint(
+        bytes.len().try_into().map_err(|_| WireError::SerializeSeqLengthUnknown)?,
+        out.end(),
+    );
     out.append_shared(bytes);
     Ok(())
 }
@@ -71,7 +74,9 @@ fn append_by<T: 'static>(
 /// # Errors
 /// Fails if the bytes do not begin with a `T`.
 #[inline]
-pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Result<T, Error> {
+pub(crate) fn take_argument<T: DeserializeOwned + 'static>(
+    bytes: &mut &[u8],
+) -> Result<T, WireError> {
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
         return by_name::take(bytes);
     }
@@ -82,21 +87,21 @@ pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) ->
 #[inline]
 pub(super) fn take_positional<T: DeserializeOwned + 'static>(
     bytes: &mut &[u8],
-) -> Result<T, Error> {
+) -> Result<T, WireError> {
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
         return take_fixed(bytes);
     }
     let mut taken = Some(owned(take_fixed(bytes)?));
     let taken: &mut dyn Any = &mut taken;
-    taken.downcast_mut().and_then(Option::take).ok_or(Error::DeserializeBadEncoding)
+    taken.downcast_mut().and_then(Option::take).ok_or(WireError::DeserializeBadEncoding)
 }
 
 /// Checks that all bytes have been consumed.
 ///
 /// # Errors
 /// Fails if `bytes` is not empty.
-pub fn nothing_left(bytes: &[u8]) -> Result<(), Error> {
-    if bytes.is_empty() { Ok(()) } else { Err(Error::DeserializeBadEncoding) }
+pub fn nothing_left(bytes: &[u8]) -> Result<(), WireError> {
+    if bytes.is_empty() { Ok(()) } else { Err(WireError::DeserializeBadEncoding) }
 }
 
 /// Converts a slice to `Bytes`, without copying if it is most of an envelope whose memory may be shared.
@@ -124,11 +129,11 @@ mod tests {
             append_argument(&arguments.1, &mut envelope).unwrap();
             append_argument(&arguments.2, &mut envelope).unwrap();
             let encoded = Vec::from(envelope);
-            assert_eq!(encoded, postcard::to_allocvec(&arguments).unwrap());
+            assert_eq!(encoded, postcard::to_vec(&arguments).unwrap());
             let mut rest = &encoded[..];
             assert_eq!(take_argument(&mut rest), Ok(arguments.0));
             assert_eq!(take_argument(&mut rest), Ok(arguments.1));
-            assert_eq!(nothing_left(rest), Err(Error::DeserializeBadEncoding));
+            assert_eq!(nothing_left(rest), Err(WireError::DeserializeBadEncoding));
             assert_eq!(take_argument(&mut rest), Ok(arguments.2));
             assert_eq!(nothing_left(rest), Ok(()));
         }
@@ -139,7 +144,7 @@ mod tests {
     fn long_bytes_are_a_part_of_their_message() {
         let is_shared = |before: usize| {
             let arguments = (long(before), long(SHARED_BYTES_MIN));
-            let message = Bytes::from(postcard::to_allocvec(&arguments).unwrap());
+            let message = Bytes::from(postcard::to_vec(&arguments).unwrap());
             let shared = context::share_envelope(message.clone());
             let mut rest = &message[..];
             take_argument::<Bytes>(&mut rest).unwrap();

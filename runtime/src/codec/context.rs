@@ -1,6 +1,7 @@
 //! What a decoder needs, and serde cannot pass: the envelope whose memory values may share, the text of an error, and the
 //! encoding of a reply.
 
+use crate::codec::WireError;
 use std::cell::{Cell, RefCell};
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
@@ -31,18 +32,18 @@ pub fn is_reply_named() -> bool {
     IS_REPLY_NAMED.replace(false)
 }
 
-/// Returns an error for which [`explanation_of`] gives this text. postcard's error type cannot carry it.
+/// Returns an error for which [`explanation_of`] gives this text. A `WireError` cannot carry it.
 #[cold]
-pub(crate) fn explained(why: String) -> postcard::Error {
+pub(crate) fn explained(why: String) -> WireError {
     // On a thread that is exiting, the error keeps postcard's own text.
     let _ = EXPLANATION.try_with(|explanation| explanation.set(Some(why)));
-    postcard::Error::SerdeDeCustom
+    WireError::SerdeDeCustom
 }
 
 #[cold]
-pub(crate) fn explanation_of(error: &postcard::Error) -> String {
+pub(crate) fn explanation_of(error: &WireError) -> String {
     match EXPLANATION.try_with(Cell::take) {
-        Ok(Some(why)) if *error == postcard::Error::SerdeDeCustom => why,
+        Ok(Some(why)) if *error == WireError::SerdeDeCustom => why,
         Ok(_) | Err(_) => error.to_string(),
     }
 }

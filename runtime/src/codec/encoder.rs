@@ -6,6 +6,7 @@
 mod parts;
 
 use std::any::type_name;
+use std::convert::Infallible;
 use std::fmt;
 
 use parts::Parts;
@@ -55,14 +56,19 @@ pub(crate) trait Observer {
 
 impl Observer for () {}
 
-pub(crate) struct Encoder<F: Flavor, N> {
+/// Takes the encoded bytes, and never fails.
+pub(crate) trait Output: Flavor<PushError = Infallible, FinalizeError = Infallible> {}
+
+impl<F: Flavor<PushError = Infallible, FinalizeError = Infallible>> Output for F {}
+
+pub(crate) struct Encoder<F: Output, N> {
     pub(crate) to: Postcard<F>,
     pub(crate) observer: N,
     /// How many further levels may be opened.
     pub(crate) levels_left: usize,
 }
 
-impl<F: Flavor, N: Observer> Encoder<F, N> {
+impl<F: Output, N: Observer> Encoder<F, N> {
     #[inline]
     fn open_level(&mut self) -> Result<(), Refused> {
         if self.levels_left == 0 {
@@ -116,7 +122,7 @@ macro_rules! plain {
     )*};
 }
 
-impl<'a, F: Flavor, N: Observer> Serializer for &'a mut Encoder<F, N> {
+impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
     type Ok = ();
     type Error = Refused;
     type SerializeSeq = Parts<'a, F, N>;

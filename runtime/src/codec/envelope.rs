@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use crate::codec::WireError;
 use crate::codec::{Refused, append_bytes};
 use crate::panics::discard;
 
@@ -31,7 +32,7 @@ const CAPACITY_BYTES_MAX: usize = 128 << 10;
 pub struct Envelope {
     copied: Vec<u8>,
     shared: Option<Shared>,
-    /// Why a value could not be encoded, until the sender takes the text. postcard's error type cannot carry it.
+    /// Why a value could not be encoded, until the sender takes the text. A `WireError` cannot carry it.
     refusal: Option<Box<str>>,
     /// See [`Envelope::is_cast`].
     is_cast: bool,
@@ -187,16 +188,16 @@ impl Envelope {
         parts
     }
 
-    /// Records why a value could not be encoded, and converts the reason to a postcard error.
+    /// Records why a value could not be encoded, and converts the reason to a `WireError`.
     #[cold]
-    pub(crate) fn refuse(&mut self, refused: Refused) -> postcard::Error {
+    pub(crate) fn refuse(&mut self, refused: Refused) -> WireError {
         self.refusal = Some(refused.to_string().into());
         refused.into()
     }
 
     /// Returns the recorded reason why encoding failed, or else the text of `error`.
     #[cold]
-    pub(crate) fn take_refusal(&mut self, error: &postcard::Error) -> String {
+    pub(crate) fn take_refusal(&mut self, error: &WireError) -> String {
         match self.refusal.take() {
             Some(refusal) => refusal.into(),
             None => error.to_string(),

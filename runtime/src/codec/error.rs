@@ -1,16 +1,19 @@
 //! An error for encoding and decoding that carries more detail than postcard's.
 
+use std::convert::Infallible;
 use std::fmt;
 
+use postcard::{DeserializerError, SerializerError};
 use serde::{de, ser};
 
 use super::nesting::LEVELS_MAX;
+use crate::codec::WireError;
 
 /// Why a value cannot be encoded or decoded. It is boxed, because it is returned through every level of the value.
 pub(crate) struct Refused(Box<Why>);
 
 enum Why {
-    Postcard(postcard::Error),
+    Postcard(WireError),
     Text(String),
     TooDeep,
 }
@@ -20,8 +23,8 @@ impl Refused {
         Self(Box::new(Why::Text(why.to_string())))
     }
 
-    /// Whether this is the given postcard error.
-    pub(crate) fn is(&self, error: &postcard::Error) -> bool {
+    /// Whether this is the given error.
+    pub(crate) fn is(&self, error: &WireError) -> bool {
         matches!(&*self.0, Why::Postcard(own) if own == error)
     }
 
@@ -53,14 +56,21 @@ impl Refused {
     }
 }
 
-impl From<postcard::Error> for Refused {
+impl From<SerializerError<Infallible, Infallible>> for Refused {
     #[cold]
-    fn from(error: postcard::Error) -> Self {
-        Self(Box::new(Why::Postcard(error)))
+    fn from(error: SerializerError<Infallible, Infallible>) -> Self {
+        Self(Box::new(Why::Postcard(error.into())))
     }
 }
 
-impl From<Refused> for postcard::Error {
+impl From<DeserializerError<WireError, Infallible>> for Refused {
+    #[cold]
+    fn from(error: DeserializerError<WireError, Infallible>) -> Self {
+        Self(Box::new(Why::Postcard(error.into())))
+    }
+}
+
+impl From<Refused> for WireError {
     fn from(refused: Refused) -> Self {
         match *refused.0 {
             Why::Postcard(error) => error,

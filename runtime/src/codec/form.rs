@@ -14,7 +14,6 @@ mod variants;
 
 use std::marker::PhantomData;
 
-use postcard::Error::DeserializeBadEncoding;
 use reader::Reader;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed};
@@ -23,6 +22,7 @@ use variants::{Pass, Written};
 use super::encoder::{Encoder, Observer};
 use super::nesting::{self, LEVELS_MAX};
 use super::{Append, Refused, decode, named};
+use crate::codec::WireError;
 use crate::panics::catch_panic;
 
 /// The type tag of a stored value, which says how its bytes are read.
@@ -152,7 +152,7 @@ pub fn encode_kept<T: Serialize + ?Sized>(value: &T) -> Result<(Vec<u8>, Form), 
 /// Encodes a value in postcard.
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, String> {
     let mut bytes = Vec::new();
-    let to = postcard::Serializer { output: Append(&mut bytes) };
+    let to = postcard::Serializer::from_flavor(Append(&mut bytes));
     let needs_names = std::any::type_name::<T>().contains("serde_json::");
     let observer = Structure { needs_names, ..Structure::default() };
     let mut encoder = Encoder { to, observer, levels_left: LEVELS_MAX };
@@ -216,7 +216,7 @@ fn read<T>(
 
 #[cold]
 fn explain(type_name: &str, refused: &Refused) -> String {
-    if refused.is(&DeserializeBadEncoding) {
+    if refused.is(&WireError::DeserializeBadEncoding) {
         return format!("the value cannot be read as `{type_name}`: {TOO_DEEP}");
     }
     format!(

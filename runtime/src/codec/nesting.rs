@@ -4,9 +4,15 @@
 //! every build accepts the same values. postcard's decoder does not report the depth, but each level reads at least one byte,
 //! and the stack in use can be measured at that moment. It thus also reads the deeper values that earlier releases have stored.
 
+use std::convert::Infallible;
+
+use postcard::Deserializer;
 use postcard::de_flavors::{Flavor, Slice};
-use postcard::{Deserializer, Error, Result};
 use serde::Deserialize;
+
+use super::WireError;
+
+type Result<T, E = WireError> = std::result::Result<T, E>;
 
 /// How many structs, tuples, collections, variants with data and `Some`s may lie within each other in a value that is encoded.
 /// This leaves 2 KiB of [`STACK_BYTES_MAX`] for each level, which is enough for ordinary types in a debug build.
@@ -68,14 +74,15 @@ pub(super) struct Bounded<'a> {
 
 impl<'a> Flavor<'a> for Bounded<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = WireError;
+    type FinalizeError = Infallible;
 
     #[inline]
     fn pop(&mut self) -> Result<u8> {
         if self.stack.is_used_up() {
-            return Err(Error::DeserializeBadEncoding);
+            return Err(WireError::DeserializeBadEncoding);
         }
-        self.bytes.pop()
+        Ok(self.bytes.pop()?)
     }
 
     #[inline]
@@ -85,11 +92,11 @@ impl<'a> Flavor<'a> for Bounded<'a> {
 
     #[inline]
     fn try_take_n(&mut self, count: usize) -> Result<&'a [u8]> {
-        self.bytes.try_take_n(count)
+        Ok(self.bytes.try_take_n(count)?)
     }
 
     #[inline]
-    fn finalize(self) -> Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         self.bytes.finalize()
     }
 }
@@ -120,7 +127,7 @@ mod tests {
     #[test]
     fn value_that_is_nested_too_deeply_is_refused() {
         assert_eq!(chain(100), Ok(100));
-        assert_eq!(chain(10_000_000), Err(Error::DeserializeBadEncoding));
+        assert_eq!(chain(10_000_000), Err(WireError::DeserializeBadEncoding));
     }
 
     /// Goal: that also holds on the main thread of Windows, which has 1 MiB of stack.
@@ -128,6 +135,6 @@ mod tests {
     fn the_bound_fits_a_stack_of_one_mebibyte() {
         let thread = std::thread::Builder::new().stack_size(1 << 20);
         let decoded = thread.spawn(|| chain(10_000_000)).unwrap().join().unwrap();
-        assert_eq!(decoded, Err(Error::DeserializeBadEncoding));
+        assert_eq!(decoded, Err(WireError::DeserializeBadEncoding));
     }
 }

@@ -5,28 +5,28 @@
 
 use std::any::type_name;
 
-use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::arguments::{append_argument, nothing_left, take_positional};
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::codec::round_trip::samples_survive;
 
 /// Appends an argument or a reply.
 #[inline]
-pub fn append<T: Serialize + 'static>(value: &T, out: &mut Envelope) -> Result<(), Error> {
+pub fn append<T: Serialize + 'static>(value: &T, out: &mut Envelope) -> Result<(), WireError> {
     append_argument(value, out)
 }
 
 /// Decodes an argument from the start of `bytes`, and advances past it.
 #[inline]
-pub fn take<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Result<T, Error> {
+pub fn take<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Result<T, WireError> {
     take_positional(bytes)
 }
 
 /// Decodes a reply.
-pub fn decode_reply<T: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<T, Error> {
+pub fn decode_reply<T: DeserializeOwned + 'static>(mut bytes: &[u8]) -> Result<T, WireError> {
     let reply = take(&mut bytes)?;
     nothing_left(bytes)?;
     Ok(reply)

@@ -11,6 +11,7 @@ use crate::call::full_mailbox::Pushing;
 use crate::call::reply::{AnyReply, ReplyTo};
 use crate::call::tracking::{CallRole, Tracking};
 use crate::codec::Encoding;
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::error::CastError;
 use crate::mailbox::{AnyMailbox, Baggage, Refused};
@@ -39,7 +40,7 @@ pub(crate) trait Adapter: Sync {
         wrapped: &dyn AnyMessage,
         encoding: Encoding,
         out: &mut Envelope,
-    ) -> Result<(), postcard::Error>;
+    ) -> Result<(), WireError>;
 
     /// Decodes a message of the proxy into `wrapped`.
     fn decode(
@@ -48,7 +49,7 @@ pub(crate) trait Adapter: Sync {
         payload: &[u8],
         reply: ReplyTo,
         wrapped: &mut dyn Any,
-    ) -> Result<(), postcard::Error>;
+    ) -> Result<(), WireError>;
 }
 
 pub(crate) struct PushedCall {
@@ -139,7 +140,7 @@ impl<A: Implements<I>, I: ?Sized + Referent<Actor: Actor>> Adapter for AdapterOf
         wrapped: &dyn AnyMessage,
         encoding: Encoding,
         out: &mut Envelope,
-    ) -> Result<(), postcard::Error> {
+    ) -> Result<(), WireError> {
         let Some(typed) = (wrapped as &dyn Any).downcast_ref::<Typed<A>>() else { other_type() };
         let Some(inner) = A::as_wrapped(typed.get()) else { other_type() };
         erased::encode::<I::Actor>(inner, wrapped, encoding, out)
@@ -151,7 +152,7 @@ impl<A: Implements<I>, I: ?Sized + Referent<Actor: Actor>> Adapter for AdapterOf
         payload: &[u8],
         reply: ReplyTo,
         wrapped: &mut dyn Any,
-    ) -> Result<(), postcard::Error> {
+    ) -> Result<(), WireError> {
         let inner = erased::decode::<I::Actor>(method, payload, reply)?;
         Typed::<A>::put_into(wrapped, A::wrap(inner));
         Ok(())

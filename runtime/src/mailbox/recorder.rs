@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::sync::Mutex;
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::identity::{Incarnation, NodeInstance};
 use crate::node::types::{PeerSchemas, Schemas};
@@ -38,7 +39,7 @@ impl Outlet for Recorder {
         &self,
         _: LaneKey,
         _: Urgency,
-        encode: &mut dyn FnMut(&mut Envelope) -> Result<(), postcard::Error>,
+        encode: &mut dyn FnMut(&mut Envelope) -> Result<(), WireError>,
     ) -> Result<(), OutletError> {
         let mut envelope = Envelope::default();
         encode(&mut envelope).expect("it can be encoded");

@@ -123,8 +123,8 @@ fn bytes_and_schemas_are_those_of_the_standard_trees() {
     let ours: Ours = (0..100).map(|len| (len.to_string(), (0..len).collect())).collect();
     let standard: Standard = (0..100).map(|len| (len.to_string(), (0..len).collect())).collect();
 
-    let bytes = postcard::to_allocvec(&standard).unwrap();
-    assert_eq!(postcard::to_allocvec(&ours).unwrap(), bytes);
+    let bytes = postcard::to_vec(&standard).unwrap();
+    assert_eq!(postcard::to_vec(&ours).unwrap(), bytes);
     assert_eq!(rmp_serde::to_vec(&ours).unwrap(), rmp_serde::to_vec(&standard).unwrap());
     assert_eq!(postcard::from_bytes(&bytes), Ok(ours));
     assert_eq!(method_key::<Ours, ()>("a", "b"), method_key::<Standard, ()>("a", "b"));

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::codec::WireError;
 use crate::codec::context::explanation_of;
 use crate::identity::NodeInstance;
 use crate::node::Node;
@@ -82,16 +83,14 @@ fn decoding_unless_set(source: Source<'_>) -> Option<Decoding> {
 /// during decoding becomes an error too.
 pub(crate) fn decode_value_from<T>(
     source: Source<'_>,
-    decode: impl FnOnce() -> Result<T, postcard::Error>,
+    decode: impl FnOnce() -> Result<T, WireError>,
 ) -> Result<T, String> {
     decode_from(source, || decode_value(decode))
 }
 
 /// Like [`decode_value_from`], on a thread whose source is already set.
 #[inline]
-pub(crate) fn decode_value<T>(
-    decode: impl FnOnce() -> Result<T, postcard::Error>,
-) -> Result<T, String> {
+pub(crate) fn decode_value<T>(decode: impl FnOnce() -> Result<T, WireError>) -> Result<T, String> {
     // This avoids `catch_panic`, whose result is much larger than a message, and would be moved for every message.
     match catch_unwind(AssertUnwindSafe(decode)) {
         Ok(Ok(value)) => Ok(value),

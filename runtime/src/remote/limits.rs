@@ -103,7 +103,7 @@ impl Peer {
             return Some(Permit(None));
         }
         let take = |left: usize| left.checked_sub(1);
-        self.quota.of(KIND).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
+        self.quota.of(KIND).try_update(Ordering::Relaxed, Ordering::Relaxed, take).ok()?;
         Some(Permit(Some(Arc::clone(self))))
     }
 

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::RecursiveRwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -59,7 +59,7 @@ pub(crate) struct Flushes {
     exits: AtomicU64,
     one_at_a_time: tokio::sync::Mutex<()>,
     /// Senders hold this lock while they send.
-    accepts: RwLock<Accepts>,
+    accepts: RecursiveRwLock<Accepts>,
 }
 
 /// Which casts a peer accepts from routers. Its shutdown goes through these stages in order.
@@ -174,7 +174,7 @@ impl Peer {
         payload: PutPayload<'_>,
     ) -> Result<Receipt, CastError> {
         let receiver = ReceiverKey::of_actor(to);
-        let accepts = self.flushes.accepts.read_recursive();
+        let accepts = self.flushes.accepts.read();
         let is_accepted = match *accepts {
             Accepts::All => true,
             Accepts::AwaitedWork => !options.is_cast || self.is_waiting_for_sender(),
@@ -239,12 +239,12 @@ impl Peer {
     }
 
     pub(crate) fn has_said_farewell(&self) -> bool {
-        *self.flushes.accepts.read_recursive() == Accepts::Nothing
+        *self.flushes.accepts.read() == Accepts::Nothing
     }
 
     /// Whether the routers keep their casts for the successors of this peer's actors.
     pub(crate) fn are_casts_held(&self) -> bool {
-        *self.flushes.accepts.read_recursive() != Accepts::All
+        *self.flushes.accepts.read() != Accepts::All
     }
 
     /// Called when the peer is about to stop its actors. Holds further casts, and answers once the earlier ones have arrived.

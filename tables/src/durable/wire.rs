@@ -141,7 +141,7 @@ pub(super) enum Response {
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     // Room for a typical wake-up or message, so that the buffer seldom grows.
-    postcard::to_extend(value, Vec::with_capacity(64))
+    postcard::serialize_with_flavor(value, Vec::with_capacity(64))
         .unwrap_or_else(|_| unreachable!("all lengths are known"))
 }
 

@@ -16,6 +16,7 @@ use redb::{
 use serde::de::DeserializeOwned;
 use starlings_replication::disk::{Failure, Refusal};
 use starlings_runtime::NodeId;
+use starlings_runtime::WireError;
 use starlings_runtime::ordered::OrdMap;
 
 use super::layout::{self, Format, WITH_DURABLE_ROWS};
@@ -111,8 +112,8 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
     Ok(Some(Contents { has_durable_rows, node, identity, snapshot, entries, wal_seed }))
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
-    postcard::take_from_bytes(bytes).map(|(value, _)| value)
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
+    Ok(postcard::from_bytes(bytes)?)
 }
 
 /// Writes changes of the Raft log, and perhaps a snapshot, to a database that has the rows `has`. Returns whether it then has
@@ -130,7 +131,7 @@ pub(super) fn checkpoint(
         log.retain_in(first.., |_, _| false)?;
     }
     for (index, entry) in changes.after(snapshot.map_or(0, |it| it.head.last.index)) {
-        log.insert(index, &postcard::to_allocvec(entry)?[..])?;
+        log.insert(index, &postcard::to_vec(entry)?[..])?;
     }
     drop(log);
     if let Some(Snapshot { head, rows }) = snapshot {
@@ -170,7 +171,7 @@ fn begin(database: &Database, about: About<'_>) -> Result<WriteTransaction, Fail
     let format = if about.has_durable_rows { WITH_DURABLE_ROWS } else { about.format as u32 };
     table.insert("format", &format.to_le_bytes()[..])?;
     table.insert("node", about.node.as_str().as_bytes())?;
-    table.insert("identity", &postcard::to_allocvec(about.identity)?[..])?;
+    table.insert("identity", &postcard::to_vec(about.identity)?[..])?;
     if let Some(Seed(seed)) = about.wal_seed {
         table.insert(WAL_SEED, &seed.to_le_bytes()[..])?;
     }
@@ -180,7 +181,7 @@ fn begin(database: &Database, about: About<'_>) -> Result<WriteTransaction, Fail
 
 /// Writes the head of a snapshot, and removes the entries that the snapshot covers.
 fn write_head(writing: &WriteTransaction, head: &Head) -> Result<(), Failure> {
-    writing.open_table(ABOUT)?.insert("head", &postcard::to_allocvec(head)?[..])?;
+    writing.open_table(ABOUT)?.insert("head", &postcard::to_vec(head)?[..])?;
     Ok(writing.open_table(LOG)?.retain_in(..=head.last.index, |_, _| false)?)
 }
 

@@ -47,8 +47,8 @@ pub(super) struct WalParts {
 }
 
 /// A read may fail although the file is intact, for example on Windows while another process has locked it.
-pub(super) fn unreadable(error: std::io::Error) -> Refusal {
-    Refusal::Unfit(error.into())
+pub(super) fn unreadable(error: redb::BackendError) -> Refusal {
+    Refusal::Unfit(std::io::Error::from(error).into())
 }
 
 /// Returns what precedes the database in a new file.

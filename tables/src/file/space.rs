@@ -7,7 +7,7 @@
 //! On a full disk, only a compaction makes room for the [`reserve`](super::reserve). So it is then made whatever the size of
 //! the file, once removals have freed about as much as is missing.
 
-use redb::{Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
+use redb::{CompactionMode, Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
 use starlings_replication::disk::{Failure, Kept};
 
 use super::database::ABOUT;
@@ -123,7 +123,8 @@ pub(super) fn compact(
     begin(database)?.commit()?;
     let Usage { used_bytes, futile } = usage(database)?;
     if missing_bytes > 0 {
-        return Ok(used_bytes + missing_bytes <= file_bytes && database.compact()?);
+        return Ok(used_bytes + missing_bytes <= file_bytes
+            && database.compact(CompactionMode::Balanced)?);
     }
     let was_futile = futile.is_some_and(|it| it.applies_to(used_bytes, file_bytes));
     if was_futile || !is_mostly_free(file_bytes, used_bytes) {
@@ -131,7 +132,7 @@ pub(super) fn compact(
     }
     // A write after the compaction could make the file grow again.
     set_futile(database, None)?;
-    database.compact()?;
+    database.compact(CompactionMode::Balanced)?;
     let file_bytes = file.len()?;
     if is_mostly_free(file_bytes, used_bytes) {
         set_futile(database, Some(Futile { used_bytes, file_bytes }))?;

@@ -34,7 +34,7 @@ pub(super) struct Seed(pub(super) u64);
 impl Seed {
     /// The first seed depends on the random numbers in the identity, so that a stored value cannot imitate a record.
     pub(super) fn next(self, identity: &Identity) -> Result<Self, Failure> {
-        let random = xxh3_64_with_seed(&postcard::to_allocvec(identity)?, 0) >> 1;
+        let random = xxh3_64_with_seed(&postcard::to_vec(identity)?, 0) >> 1;
         Ok(Self(if self.0 == 0 { random } else { self.0 }.saturating_add(1)))
     }
 
@@ -108,7 +108,7 @@ impl EncodedRecord {
         let mut bytes = Vec::with_capacity(estimate as usize + 128);
         bytes.extend([0; HEADER_BYTES]);
         let record = Record { identity, kept, entries: Cow::Borrowed(entries) };
-        let bytes = postcard::to_io(&record, bytes)?;
+        let bytes = postcard::serialize_with_flavor(&record, bytes)?;
         Ok((bytes.len() <= WAL_BYTES).then_some(Self(bytes)))
     }
 

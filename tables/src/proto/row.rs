@@ -44,13 +44,13 @@ impl Row {
         head[8..16].copy_from_slice(&form.to_le_bytes());
         head[16..18].copy_from_slice(&u16::try_from(key.len()).ok()?.to_le_bytes());
         head[18] = u8::from(owner.is_some());
-        let mut bytes = SmallVec::<[u8; 256]>::with_capacity(KEY_AT + key.len() + 16 + value.len());
-        bytes.extend_from_slice(&head);
-        bytes.extend_from_slice(key);
+        let mut bytes = SmallVec::<u8, 256>::with_capacity(KEY_AT + key.len() + 16 + value.len());
+        bytes.extend_from_slice_copy(&head);
+        bytes.extend_from_slice_copy(key);
         if let Some(Owner { session, holder }) = owner {
-            bytes.extend_from_slice([session, holder].map(u64::to_le_bytes).as_flattened());
+            bytes.extend_from_slice_copy([session, holder].map(u64::to_le_bytes).as_flattened());
         }
-        bytes.extend_from_slice(value);
+        bytes.extend_from_slice_copy(value);
         Some(Self(ThinArc::from_header_and_slice((), &bytes)))
     }
 

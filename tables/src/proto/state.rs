@@ -491,8 +491,8 @@ impl Machine for State {
         let takes_part = !self.is_paused() && self.halt.is_none();
         let is_watched =
             !self.list().is_empty() || self.membership.peers().any(|(_, is_silent)| is_silent);
-        let hello = Some(self.last_hello.next_at)
-            .filter(|_| is_watched || self.last_hello.standing.id == 0);
+        let hello =
+            (is_watched || self.last_hello.standing.id == 0).then_some(self.last_hello.next_at);
         let raft = self
             .raft
             .as_ref()

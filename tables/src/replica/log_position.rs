@@ -22,6 +22,6 @@ impl LogPosition {
     }
 
     pub(crate) fn encode(self) -> Option<Vec<u8>> {
-        postcard::to_allocvec(&self).ok()
+        postcard::to_vec(&self).ok()
     }
 }

@@ -37,8 +37,8 @@ impl Tables {
             view.rows.get(STATES, row.key()).is_none()
                 && self
                     .node()
-                    .decode_with(|| postcard::take_from_bytes(row.value()))
-                    .is_ok_and(|(pid, _)| !may_run(&pid))
+                    .decode_with(|| Ok(postcard::from_bytes(row.value())?))
+                    .is_ok_and(|pid| !may_run(&pid))
         };
         let rows: Vec<_> = view.rows.within(LIVES, Span::default()).filter(is_abandoned).collect();
         let (lives, states, mut count) = (LIVES.into(), STATES.into(), 0);

@@ -2,12 +2,6 @@
 //!
 //! Tests that need Chromium or `promtool` report that they are skipped if those are missing. `.ci/run` has both.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "helpers of tests are tests too; an answer of another form fails them"
-)]
-
 mod attach;
 mod browser;
 mod causes;

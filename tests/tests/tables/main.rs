@@ -1,11 +1,5 @@
 //! Tables and locks with real files, threads and processes. The tests in virtual time are in `tests/logic`.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "helpers of tests are tests too; an answer of another form fails them"
-)]
-
 mod backups;
 mod blocked;
 mod commands;

@@ -65,7 +65,7 @@ impl Session {
     }
 
     fn confirm(&self, message: u32) {
-        let body = postcard::to_allocvec(&message).unwrap_or_default();
+        let body = postcard::to_vec(&message).unwrap_or_default();
         if self.append_frame(FrameKind::Delivered, &body) == Err(AppendError::Overflowed) {
             self.handle(Input::Overflowed);
         }

@@ -50,7 +50,7 @@ impl Writer {
     async fn put(&mut self, frame: &Frame) -> child::Result<()> {
         let start = self.batch.len();
         self.batch.extend_from_slice(&[0; LENGTH_BYTES]);
-        self.batch = postcard::to_extend(frame, std::mem::take(&mut self.batch))?;
+        postcard::to_extend(frame, &mut self.batch)?;
         let length = u32::try_from(self.batch.len() - start - LENGTH_BYTES)?;
         self.batch[start..start + LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
         if self.batch.len() >= BATCH_BYTES {

@@ -28,7 +28,7 @@ const CAPACITY_KEPT: usize = 4;
 pub(crate) type Item<V> = Result<V, Gap>;
 
 /// Values that were removed from a ring. Most operations remove at most one.
-pub(crate) type Spent<V> = SmallVec<[V; 1]>;
+pub(crate) type Spent<V> = SmallVec<V, 1>;
 
 /// A position in a ring.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

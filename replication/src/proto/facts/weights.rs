@@ -1,6 +1,5 @@
 //! Tracks the total size of one node's facts.
 
-use postcard::ser_flavors::Size;
 use serde::Serialize;
 use starlings_runtime::ordered::OrdMap;
 
@@ -25,7 +24,7 @@ impl<K> Default for Weights<K> {
 impl<K: Ord + Clone + Serialize> Weights<K> {
     /// Records the size of a fact. Returns `false`, and changes nothing, if the total would exceed `bytes_max`.
     pub(super) fn set(&mut self, key: &K, value: &impl Serialize, bytes_max: usize) -> bool {
-        let bytes = postcard::serialize_with_flavor(&(key, value), Size::default()).unwrap_or(0);
+        let bytes = postcard::serialized_size(&(key, value)).unwrap_or(0);
         if bytes <= SMALL_BYTES_MAX {
             self.remove(key);
             return true;

@@ -34,6 +34,7 @@ use tokio::sync::Notify;
 use super::{End, SendItemError};
 use crate::call::reply::{RemoteCall, Reply};
 use crate::codec;
+use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::error::{CallError, CastError};
 use crate::locator::Retry;
@@ -51,7 +52,7 @@ const BATCH_LEN_MAX: usize = 1024;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// Decodes one item from the start of the bytes, and advances past it.
-pub(super) type TakeItem<T> = fn(&mut &[u8]) -> Result<T, postcard::Error>;
+pub(super) type TakeItem<T> = fn(&mut &[u8]) -> Result<T, WireError>;
 
 /// The open streams from this node to one peer.
 #[derive(Default)]
@@ -249,7 +250,7 @@ pub(super) struct Export {
 }
 
 impl Export {
-    pub(super) fn encode(&self, out: &mut Envelope) -> Result<(), postcard::Error> {
+    pub(super) fn encode(&self, out: &mut Envelope) -> Result<(), WireError> {
         self.is_sent.store(true, Ordering::Relaxed);
         codec::append(&self.source.id, out.end())
     }
@@ -278,8 +279,8 @@ pub(super) struct Batch<T> {
 }
 
 impl<T: Send + 'static> Puller<T> {
-    pub(super) fn decode(bytes: &[u8], take_item: TakeItem<T>) -> Result<Self, postcard::Error> {
-        let peer = decoding::decoding_peer().ok_or(postcard::Error::DeserializeBadEncoding)?;
+    pub(super) fn decode(bytes: &[u8], take_item: TakeItem<T>) -> Result<Self, WireError> {
+        let peer = decoding::decoding_peer().ok_or(WireError::DeserializeBadEncoding)?;
         Ok(Self { peer, stream: codec::decode(bytes)?, take_item, pull: None, has_ended: false })
     }
 
@@ -326,11 +327,11 @@ impl<T> Batch<T> {
     }
 
     /// Decodes a batch into this empty one. After an error, this has the items before it.
-    fn decode(&mut self, mut bytes: &[u8], take_item: TakeItem<T>) -> Result<(), postcard::Error> {
+    fn decode(&mut self, mut bytes: &[u8], take_item: TakeItem<T>) -> Result<(), WireError> {
         let (len, end): (usize, _) = codec::take_fixed(&mut bytes)?;
         // Senders on several threads can each add an item to a full batch.
         if len > 2 * BATCH_LEN_MAX {
-            return Err(postcard::Error::DeserializeBadEncoding);
+            return Err(WireError::DeserializeBadEncoding);
         }
         self.items.reserve(len);
         for _ in 0..len {

@@ -2,24 +2,23 @@
 
 use std::any::type_name;
 
-use postcard::ser_flavors::Flavor;
 use serde::ser::{
     Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
     SerializeTupleStruct, SerializeTupleVariant,
 };
 
-use super::{Encoder, Observer};
+use super::{Encoder, Observer, Output};
 use crate::codec::Refused;
 
 /// The serializer for the fields or elements of one compound value.
-pub(crate) struct Parts<'a, F: Flavor, N> {
+pub(crate) struct Parts<'a, F: Output, N> {
     pub(super) encoder: &'a mut Encoder<F, N>,
     pub(super) name: &'static str,
     pub(super) position: u64,
     pub(super) next: u64,
 }
 
-impl<F: Flavor, N: Observer> Parts<'_, F, N> {
+impl<F: Output, N: Observer> Parts<'_, F, N> {
     #[inline]
     fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
         self.encoder.observer.part(self.position, self.next);
@@ -44,7 +43,7 @@ impl<F: Flavor, N: Observer> Parts<'_, F, N> {
 
 macro_rules! in_order {
     ($($part:ident $method:ident;)*) => {$(
-        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
+        impl<F: Output, N: Observer> $part for Parts<'_, F, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -70,7 +69,7 @@ in_order! {
 
 macro_rules! by_name {
     ($($part:ident;)*) => {$(
-        impl<F: Flavor, N: Observer> $part for Parts<'_, F, N> {
+        impl<F: Output, N: Observer> $part for Parts<'_, F, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -102,7 +101,7 @@ by_name! {
     SerializeStructVariant;
 }
 
-impl<F: Flavor, N: Observer> SerializeSeq for Parts<'_, F, N> {
+impl<F: Output, N: Observer> SerializeSeq for Parts<'_, F, N> {
     type Ok = ();
     type Error = Refused;
 
@@ -118,7 +117,7 @@ impl<F: Flavor, N: Observer> SerializeSeq for Parts<'_, F, N> {
     }
 }
 
-impl<F: Flavor, N: Observer> SerializeMap for Parts<'_, F, N> {
+impl<F: Output, N: Observer> SerializeMap for Parts<'_, F, N> {
     type Ok = ();
     type Error = Refused;
 

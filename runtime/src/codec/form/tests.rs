@@ -7,7 +7,7 @@ use super::*;
 /// Stores `value`, and reads it back as a `T`.
 fn read<T: DeserializeOwned>(value: &(impl Serialize + ?Sized)) -> Result<T, String> {
     let (bytes, form) = encode_kept(value)?;
-    assert_eq!(bytes, postcard::to_allocvec(value).unwrap(), "its bytes do not depend on its form");
+    assert_eq!(bytes, postcard::to_vec(value).unwrap(), "its bytes do not depend on its form");
     decode_kept(&bytes, form)
 }
 

@@ -18,7 +18,7 @@ fn travel<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(values:
     for value in values.iter().chain(values) {
         let mut bytes = vec![9];
         trip.append(value, &mut bytes).unwrap();
-        assert_eq!(bytes[1..], postcard::to_allocvec(value).unwrap());
+        assert_eq!(bytes[1..], postcard::to_vec(value).unwrap());
         assert_eq!(codec::decode::<T>(&bytes[1..]).as_ref(), Ok(value));
     }
     trip.0.into_inner().unwrap()

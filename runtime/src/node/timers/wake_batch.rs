@@ -92,6 +92,7 @@ struct WhenIdle {
     since: Instant,
 }
 
+#[expect(clippy::manual_noop_waker, reason = "waking drops it, which does the work")]
 impl Wake for WhenIdle {
     fn wake(self: Arc<Self>) {}
 }

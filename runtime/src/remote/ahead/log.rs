@@ -77,7 +77,7 @@ impl Log {
             *carried += 1;
         }
 
-        let mut payload = postcard::to_allocvec(&after).ok()?;
+        let mut payload = postcard::to_vec(&after).ok()?;
         payload.extend(self.bytes.range(start..self.offset_of(*carried)));
         Some(payload)
     }

@@ -2,7 +2,7 @@ use super::*;
 use crate::error::{Abort, PendingWrite};
 
 fn received(error: &impl Serialize) -> TableError {
-    postcard::from_bytes(&postcard::to_stdvec(error).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(error).unwrap()).unwrap()
 }
 
 fn sent(kind: &str, details: &[&str]) -> Sent {
@@ -86,7 +86,7 @@ fn decoding_undoes_encoding() {
 fn the_bytes_are_pinned() {
     let error = TableError::BadList("x".to_owned());
     let golden = b"\x07BadList\x01\x01x\x19invalid list of voters: x";
-    assert_eq!(postcard::to_stdvec(&error).unwrap(), golden);
+    assert_eq!(postcard::to_vec(&error).unwrap(), golden);
 }
 
 #[test]

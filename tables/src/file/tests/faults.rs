@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::*;
 use crate::proto::wire::Entry;
@@ -66,26 +66,28 @@ fn resize(bytes: &mut Vec<u8>, len: usize) {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().cached.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let (file, at) = (self.0.lock(), offset as usize);
         out.copy_from_slice(
-            file.cached.get(at..at + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?,
+            file.cached
+                .get(at..at + out.len())
+                .ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?,
         );
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut file = self.0.lock();
         resize(&mut file.cached, len as usize);
         file.dirty.retain(|range| range.end <= len as usize);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let Contents { cached, durable, dirty, sync_count, failing_syncs, lost_from } =
             &mut *self.0.lock();
         let fails = failing_syncs.contains(sync_count);
@@ -94,10 +96,10 @@ impl StorageBackend for Disk {
         for range in dirty.drain(..).filter(|range| !fails || range.start < *lost_from) {
             durable[range.clone()].copy_from_slice(&cached[range]);
         }
-        if fails { Err(io::Error::from_raw_os_error(5)) } else { Ok(()) }
+        if fails { Err(io::Error::from_raw_os_error(5).into()) } else { Ok(()) }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let (mut file, range) = (self.0.lock(), offset as usize..offset as usize + data.len());
         file.cached[range.clone()].copy_from_slice(data);
         file.dirty.push(range);

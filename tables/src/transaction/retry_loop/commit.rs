@@ -4,7 +4,6 @@
 //! tables with no other node and keeps them only in memory, so it usually knows the outcome after the first step.
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 
 use crate::error::{TableError, counted};
 use crate::lock::{Holder, Token};
@@ -44,8 +43,7 @@ impl Commit {
         let content = tx.content();
         if tx.tables.is_standalone() && content == Content::Change {
             let change = tx.as_change();
-            let size =
-                postcard::serialize_with_flavor(&change, Size::default()).unwrap_or(usize::MAX);
+            let size = postcard::serialized_size(&change).unwrap_or(usize::MAX);
             if size < TRANSACTION_BYTES_MAX
                 && let Some(written) = tx.tables.write_standalone(tx.view.group, change)
             {
@@ -54,8 +52,8 @@ impl Commit {
         }
 
         // Encoding cannot fail: a `Vec` grows as needed, and all sequences in a `Change` have a known length.
-        let mut bytes =
-            postcard::to_extend(&tx.as_change(), Vec::with_capacity(512)).unwrap_or_default();
+        let mut bytes = postcard::serialize_with_flavor(&tx.as_change(), Vec::with_capacity(512))
+            .unwrap_or_default();
         bytes.extend(tx.command.iter().flatten());
         if is_retry {
             bytes.push(RETRY);

@@ -1,7 +1,5 @@
 //! Durable actors under faults, on the tables and on the simulated database.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 #[path = "../../../quick/tests/guarantees/durable/bank.rs"]
 mod bank;
 mod budget;

@@ -1,7 +1,5 @@
 //! The features whose tests prove the guarantees of `docs/guarantees.md` on whole nodes, and a test of each further part.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
 mod busy_connection;
 mod caches;
 mod children;

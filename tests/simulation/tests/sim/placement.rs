@@ -1,7 +1,5 @@
 //! Singleton standbys and shards under random faults. The scripted scenarios are in `cases`.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by a panic")]
-
 mod cases;
 mod cluster;
 

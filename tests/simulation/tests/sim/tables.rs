@@ -1,8 +1,6 @@
 //! Tables under faults: partitions, loss, crashes with and without disks, pauses, clock drift, changes to the list of
 //! voters, and operator mistakes.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests are tests too")]
-
 mod cases;
 mod cluster;
 mod departures;

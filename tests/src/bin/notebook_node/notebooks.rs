@@ -60,7 +60,7 @@ pub(crate) async fn stop(notebooks: &Kind<Notebook>, id: &str) -> Result<(), Fai
 }
 
 pub(crate) async fn load(notebooks: Kind<Notebook>, first: u64) {
-    for round in 0.. {
+    for round in 0..u64::MAX {
         let number = first + round * IDS + round % LOADED_IDS;
         if let Err(error) = enter(&notebooks, number).await {
             eprintln!("could not enter {number}: {error}");

@@ -3,7 +3,6 @@
 use std::fs;
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 
 use super::*;
 use crate::pipe::tests::authority::{Authority, uri};

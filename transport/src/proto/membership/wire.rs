@@ -188,7 +188,7 @@ pub enum Message {
 /// Begins a datagram.
 pub(crate) fn begin(from: &Fact, message: &Message) -> Vec<u8> {
     let mut bytes = vec![MEMBERSHIP_VERSION];
-    for part in [postcard::to_allocvec(from), postcard::to_allocvec(message)] {
+    for part in [postcard::to_vec(from), postcard::to_vec(message)] {
         // Encoding these to memory does not fail. An empty part would only make the datagram malformed.
         bytes.extend(part.unwrap_or_default());
     }
@@ -197,7 +197,7 @@ pub(crate) fn begin(from: &Fact, message: &Message) -> Vec<u8> {
 
 /// Encodes one update, as it appears in a datagram.
 pub(crate) fn encode(update: &Update) -> Vec<u8> {
-    postcard::to_allocvec(update).unwrap_or_default()
+    postcard::to_vec(update).unwrap_or_default()
 }
 
 /// Decodes a datagram without its tag, every byte of it. `None` if it is malformed.

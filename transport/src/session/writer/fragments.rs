@@ -108,7 +108,7 @@ impl<'a> FragmentWriter<'a> {
 
 impl Frame {
     fn new(piece: Piece, seq: u32) -> io::Result<Self> {
-        let encoded_head = postcard::to_allocvec(&piece.head).map_err(io::Error::other)?;
+        let encoded_head = postcard::to_vec(&piece.head).map_err(io::Error::other)?;
         let header =
             frame::header(encoded_head.len() + piece.range.len(), seq, FrameKind::Fragment);
         Ok(Self { head: [&header[..], &encoded_head].concat(), piece })

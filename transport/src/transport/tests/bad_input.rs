@@ -43,7 +43,7 @@ fn envelopes(seq: u32, envelopes: &[&[u8]]) -> Vec<u8> {
 
 fn fragment(seq: u32, message: u32, bytes: Option<u32>, part: &[u8]) -> Vec<u8> {
     let start = bytes.map(|bytes| FragmentStart { bytes, after: None });
-    let head = postcard::to_allocvec(&Fragment { message, start }).unwrap();
+    let head = postcard::to_vec(&Fragment { message, start }).unwrap();
     frame(seq, FrameKind::Fragment, &[&head, part].concat())
 }
 
@@ -104,7 +104,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
             1,
             fragment(0, 0, Some(1), b"x"),
         ),
-        ("Hit the end of buffer, expected more data", 2, frame(0, FrameKind::Fragment, b"")),
+        ("the bytes end before the value does", 2, frame(0, FrameKind::Fragment, b"")),
         ("a fragment of message 0 is out of order", 2, fragment(0, 0, None, b"x")),
         (
             "a message of 4294967295 bytes exceeds the size limit",

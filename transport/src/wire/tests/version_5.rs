@@ -7,7 +7,7 @@ use crate::cookie::{Cookie, Prover, Said};
 #[test]
 fn hello_and_challenge_have_their_bytes() {
     let hello = hello_of(Versions { min: 3, max: 5 });
-    let bytes = postcard::to_allocvec(&hello).unwrap();
+    let bytes = postcard::to_vec(&hello).unwrap();
     let expected = format!(
         "5354524c0305 0361406807 03624068 00 ac02 01ac02 00 03 e807 8827 01 {}",
         "01".repeat(32)

@@ -7,6 +7,7 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 
 use super::*;
+use crate::codec::WireError;
 use crate::codec::decode;
 use crate::codec::fingerprint::{Shape, method_key, method_key_of, shape};
 use crate::identity::NodeId;
@@ -32,7 +33,7 @@ where
     let count = table.len();
     for (number, (value, rest)) in (0..).zip(table) {
         let bytes = [&[number], &rest[..]].concat();
-        assert_eq!(postcard::to_allocvec(&value).unwrap(), bytes, "{value:?}");
+        assert_eq!(postcard::to_vec(&value).unwrap(), bytes, "{value:?}");
         assert_eq!(decode::<T>(&bytes), Ok(value));
         for cut in 0..bytes.len() {
             assert!(decode::<T>(&bytes[..cut]).is_err(), "{bytes:?} truncated at {cut}");
@@ -40,7 +41,7 @@ where
     }
     // An existing variant without its fields fails as truncated; an index that does not exist fails with another error.
     let none = decode::<T>(&[u8::try_from(count).unwrap()]);
-    assert_eq!(none, Err(postcard::Error::SerdeDeCustom), "a variant is missing from the table");
+    assert_eq!(none, Err(WireError::SerdeDeCustom), "a variant is missing from the table");
 }
 
 #[test]

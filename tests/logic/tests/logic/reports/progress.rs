@@ -193,7 +193,7 @@ async fn a_message_that_a_durable_actor_unpacks_counts_once() {
     let account = node.keyed::<Account>("accounts").get("ann");
     tokio::spawn(async move {
         let mut turns = tokio::time::interval(HANDLER_TIME);
-        for key in 0.. {
+        for key in 0..u64::MAX {
             turns.tick().await;
             account.book().idempotency_key(&format!("{key}")).await.unwrap();
         }

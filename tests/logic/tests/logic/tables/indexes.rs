@@ -165,7 +165,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
             .await
             .unwrap();
         let write = async {
-            for key in 1000.. {
+            for key in 1000..u64::MAX {
                 leader
                     .transaction(|tx| [500, key].iter().try_for_each(|key| tx.put(&table, key, &0)))
                     .await

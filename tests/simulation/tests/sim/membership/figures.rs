@@ -10,8 +10,6 @@
 //! - A host at rest sends about 90 bytes a second, or 4 KB among 1000 hosts with 10 % loss.
 //! - No verdict was false, nor in 60 s with 10 % loss and a third of 100 hosts starved.
 
-#![expect(clippy::indexing_slicing, reason = "a simulation that contradicts itself has to end")]
-
 use std::time::Duration;
 
 use starlings_simulation::world::seeds;

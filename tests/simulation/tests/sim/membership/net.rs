@@ -1,12 +1,6 @@
 //! A simulated datagram network for testing gossip membership (SWIM). Datagrams are delayed, lost, duplicated or
 //! blocked, and hosts crash, restart or are starved of CPU time.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a simulation that contradicts itself has to end"
-)]
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;
 use std::time::Duration;

@@ -10,8 +10,6 @@
 //! | every member sees every crash, in a bounded time | SWIM, completeness |
 //! | no running, reachable member is declared down (counted, not asserted) | SWIM, accuracy |
 
-#![expect(clippy::indexing_slicing, reason = "a simulation that contradicts itself has to end")]
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -1,11 +1,5 @@
 //! Simulated byte streams. They deliver in order, and can be delayed, stalled in one direction, closed or reset.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a simulation that contradicts itself has to end"
-)]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::Duration;
