@@ -67,7 +67,8 @@ def library_options(messages, packages):
             continue
 
         for file in message["filenames"]:
-            if file.endswith(".rmeta"):
+            # Each crate has a folder of its own.
+            if file.endswith(".rmeta") or message["target"]["kind"] == ["proc-macro"]:
                 searched.add(f"dependency={Path(file).parent}")
             if file.endswith(".rlib") and message["target"]["name"] in wanted:
                 version = [int(number) for number in re.findall(r"\d+", re.split("[#@]", message["package_id"])[-1])]

@@ -41,13 +41,13 @@ pub struct Random(pub u64);
 
 impl Random {
     /// The next number.
-    pub fn next(&mut self) -> u64 {
+    pub fn number(&mut self) -> u64 {
         splitmix64(&mut self.0)
     }
 
     /// Returns a number below `bound`, which must not be 0.
     pub fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % u64::try_from(bound).expect("64 bits")).expect("64 bits")
+        usize::try_from(self.number() % u64::try_from(bound).expect("64 bits")).expect("64 bits")
     }
 
     fn one_of<'a, T>(&mut self, of: &'a [T]) -> &'a T {
@@ -70,7 +70,7 @@ fn mutate(bytes: &mut Vec<u8>, inputs: &[Vec<u8>], random: &mut Random) {
     let upto = at + random.below(bytes.len() - at + 1).min(64);
     match random.below(9) {
         0 | 1 if at < bytes.len() => bytes[at] ^= 1 << random.below(8),
-        2 if at < bytes.len() => bytes[at] = random.next().to_le_bytes()[0],
+        2 if at < bytes.len() => bytes[at] = random.number().to_le_bytes()[0],
         3 => drop(bytes.drain(at..upto)),
         4 => {
             let copied = bytes[at..upto].to_vec();

@@ -23,6 +23,7 @@ fn run(target: &Target, input: &[u8]) {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "what it reports is real time")]
 fn fuzz(target: &Target, executions: u64, seed: u64) {
     let (inputs, begun) = (corpus::inputs(target), Instant::now());
     assert!(!inputs.is_empty(), "{} has no corpus", target.name);
@@ -48,8 +49,7 @@ fn no_input_breaks_a_decoder() {
             .map(|target| scope.spawn(move || fuzz(target, executions, seed)))
             .collect();
         assert!(!runs.is_empty(), "no such target");
-        let failed = runs.into_iter().filter_map(|run| run.join().err());
-        for failure in failed.take(1) {
+        if let Some(failure) = runs.into_iter().find_map(|run| run.join().err()) {
             std::panic::resume_unwind(failure);
         }
     });

@@ -29,8 +29,8 @@ pub fn example(name: &str) -> PathBuf {
 fn built() -> &'static Path {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
     FOLDER.get_or_init(|| {
-        // target/<profile>/deps/it-<hash>
-        let profile = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().to_owned();
+        // target/<profile>/build/<package>/<hash>/out/<test>
+        let profile = std::env::current_exe().unwrap().ancestors().nth(5).unwrap().to_owned();
         if std::env::var_os("STARLINGS_PREBUILT").is_none() {
             build(&profile);
         }

@@ -181,11 +181,21 @@ mod tests {
         for envelope in [&[1; 5][..], &[], &[2; 300]] {
             frame::put_envelope(&envelope.to_vec().into(), &mut body);
         }
-        let mut batch = frame(0, &body);
-        compress_frames(&mut batch, 1);
+
+        // A compressor may choose among several valid blocks, so only reading is pinned.
         let header = [0x1d, 0, 0, 0, 0, 0, 0, 0, 0x81, 0x35, 1, 0, 0];
         let block = [0x20, 5, 1, 1, 0, 0x3f, 0, 0xac, 2, 1, 0, 0xff, 0x14, 0x60];
-        assert_eq!(batch, [&header[..], &block, &[2; 6]].concat());
+        let golden = [&header[..], &block, &[2; 6]].concat();
+        let mut ours = frame(0, &body);
+        compress_frames(&mut ours, 1);
+        assert_eq!(ours[1..header.len()], header[1..]);
+
+        for batch in [golden, ours] {
+            let Some((_, packed, [])) = frame::split(&batch) else { panic!("it is one frame") };
+            let mut out = Vec::new();
+            assert_eq!(unpack(packed, &mut out), Ok(()));
+            assert_eq!(out, body);
+        }
     }
 
     #[test]

@@ -93,6 +93,7 @@ impl Actor for Sink {
 ///
 /// The transport for development differs from that for production only in its handshake, which verifies no certificate.
 fn start_node() -> child::Result<SocketAddr> {
+    #[expect(deprecated, reason = "Starlings uses the same provider")]
     let provider = CryptoProvider {
         cipher_suites: vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256],
         ..ring::default_provider()

@@ -4,6 +4,7 @@ use std::io;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::WireError;
 use starlings_runtime::{Incarnation, NODE_NAME_BYTES_MAX};
 use starlings_transport::{Seal, TAG_BYTES};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -119,5 +120,5 @@ pub(super) async fn receive<T: DeserializeOwned>(
     }
     let mut message = Vec::new();
     stream.take(u64::from(length)).read_to_end(&mut message).await?;
-    postcard::from_bytes(&message).map_err(io::Error::other)
+    postcard::from_bytes(&message).map_err(WireError::from).map_err(io::Error::other)
 }

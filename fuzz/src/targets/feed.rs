@@ -83,7 +83,7 @@ pub fn run(bytes: &[u8]) {
     let mut now = Duration::ZERO;
     // Which nodes have not yet learned of the current session.
     let mut behind = [true; 2];
-    for step in bytes.chunks_exact(2) {
+    for step in bytes.as_chunks::<2>().0 {
         let (at, with) = (usize::from(step[0] & 1), step[1]);
         let far = nodes[1 - at].name;
         match step[0] >> 1 & 7 {

@@ -156,8 +156,7 @@ pub(crate) fn asks_for_child() -> Vec<u8> {
             let child = spec_on::<Counter>(Placement::Here, 1).name("asked");
             let asked = far.start_child(child);
             assert!(tokio::time::timeout(Duration::ZERO, asked).await.is_err(), "nobody answers");
-            let envelope = sink.0.lock().expect("not poisoned").clone();
-            envelope
+            sink.0.lock().expect("not poisoned").clone()
         })
     })
 }

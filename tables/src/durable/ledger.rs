@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::WireError;
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Namespace;
 
@@ -86,6 +87,7 @@ impl Ledger {
         }
 
         postcard::from_bytes(bytes)
+            .map_err(WireError::from)
             .map_err(|error| format!("the outbox beside the state cannot be read: {error}"))
     }
 }
