@@ -26,10 +26,15 @@ AGE_DAYS_MAX = 31
 # Kinds of advisories that name no defect, and are warnings.
 NOTICES = ("unmaintained", "notice")
 
-# Crates whose advisories are only warnings in one lock file, because no fixed version fits and the code never runs.
+# Advisories that are only warnings in one lock file, because no fixed version is available and the code never runs.
 ACCEPTED = {
     # kameo needs libp2p 0.56, which needs hickory 0.25 for DNS and mDNS. The benchmark uses neither.
-    "benches/kameo_remote/Cargo.lock": ("hickory-proto", "hickory-resolver"),
+    "benches/kameo_remote/Cargo.lock": (
+        "RUSTSEC-2026-0118", "RUSTSEC-2026-0119", "RUSTSEC-2026-0487", "RUSTSEC-2026-0489", "RUSTSEC-2026-0490",
+        "RUSTSEC-2026-0491", "RUSTSEC-2026-0504", "RUSTSEC-2026-0505", "RUSTSEC-2026-0511", "RUSTSEC-2026-0512",
+        "RUSTSEC-2026-0514", "RUSTSEC-2026-0530", "RUSTSEC-2026-0531", "RUSTSEC-2026-0532", "RUSTSEC-2026-0549",
+        "RUSTSEC-2026-0550", "RUSTSEC-2026-0551",
+    ),
 }
 
 COMPARISONS = {">=": operator.ge, "<=": operator.le, ">": operator.gt, "<": operator.lt, "=": operator.eq}
@@ -124,7 +129,7 @@ def check(folder, today):
     dependencies = read(folder / "Cargo.toml")["workspace"]["dependencies"]
     for name, advisory in known["advisories"].items():
         for file, finding in findings(advisory, packages, dependencies):
-            is_notice = advisory["kind"] in NOTICES or advisory["crate"] in ACCEPTED.get(file, ())
+            is_notice = advisory["kind"] in NOTICES or name in ACCEPTED.get(file, ())
             is_good &= is_notice
             safe = " or ".join(advisory["safe"]) or "none"
             print(f"{'warning' if is_notice else 'error'}: {file} {finding}: {name}, {advisory['kind']}; safe: {safe}")

@@ -182,15 +182,18 @@ mod tests {
             frame::put_envelope(&envelope.to_vec().into(), &mut body);
         }
 
-        // A compressor may choose among several valid blocks, so only reading is pinned.
-        let header = [0x1d, 0, 0, 0, 0, 0, 0, 0, 0x81, 0x35, 1, 0, 0];
-        let block = [0x20, 5, 1, 1, 0, 0x3f, 0, 0xac, 2, 1, 0, 0xff, 0x14, 0x60];
-        let golden = [&header[..], &block, &[2; 6]].concat();
-        let mut ours = frame(0, &body);
-        compress_frames(&mut ours, 1);
-        assert_eq!(ours[1..header.len()], header[1..]);
+        // Release 0.1.8 compresses the same body to another valid block.
+        let header = [0, 0, 0, 0, 0, 0, 0, 0x81, 0x35, 1, 0, 0];
+        let frame_of = |len: u8, start: &[u8]| {
+            [&[len], &header[..], start, &[0, 0xac, 2, 1, 0, 0xff, 0x14, 0x60], &[2; 6]].concat()
+        };
+        let ours = frame_of(0x1e, &[0x9f, 5, 1, 1, 1, 1, 1]);
+        let earlier = frame_of(0x1d, &[0x20, 5, 1, 1, 0, 0x3f]);
+        let mut batch = frame(0, &body);
+        compress_frames(&mut batch, 1);
+        assert_eq!(batch, ours);
 
-        for batch in [golden, ours] {
+        for batch in [ours, earlier] {
             let Some((_, packed, [])) = frame::split(&batch) else { panic!("it is one frame") };
             let mut out = Vec::new();
             assert_eq!(unpack(packed, &mut out), Ok(()));
