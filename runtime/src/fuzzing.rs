@@ -6,9 +6,8 @@ pub mod named;
 use bytes::Bytes;
 
 use crate::actor::events::MonitorRef;
-use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
-use crate::codec::{self, MethodKey, MethodRef, context};
+use crate::codec::{self, MethodKey, MethodRef, WireError, context};
 use crate::diagnostics::trace::Trace;
 use crate::error::run::RunError;
 use crate::error::{CallError, SpawnError};

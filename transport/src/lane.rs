@@ -13,9 +13,8 @@
 //! cost its sender a system call, and nothing would ever be batched.
 
 use parking_lot::Mutex;
-use starlings_runtime::WireError;
 use starlings_runtime::service::WaitList;
-use starlings_runtime::{Envelope, LaneKey, Urgency};
+use starlings_runtime::{Envelope, LaneKey, Urgency, WireError};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};

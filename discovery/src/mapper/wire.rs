@@ -4,8 +4,7 @@ use std::io;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::WireError;
-use starlings_runtime::{Incarnation, NODE_NAME_BYTES_MAX};
+use starlings_runtime::{Incarnation, NODE_NAME_BYTES_MAX, WireError};
 use starlings_transport::{Seal, TAG_BYTES};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

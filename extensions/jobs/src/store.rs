@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::WireError;
+use starlings_replication::proto::batch;
 use starlings_runtime::{AnyPid, BoxFuture, NodeInstance};
 use starlings_tables::{TableError, Tx};
 
@@ -317,7 +317,7 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 
 pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, TableError> {
     let bad = |error| TableError::BadValue(format!("cannot decode a row of a job queue: {error}"));
-    postcard::from_bytes(bytes).map_err(WireError::from).map_err(bad)
+    batch::decode(bytes).map_err(bad)
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@
 //! are added at the end of a body: [`Message::read`] returns the fields that the receiver knows, and the remaining bytes.
 
 use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use starlings_runtime::WireError;
 
 /// The version of the format itself. A batch of another version is refused as a whole.
 pub const VERSION: u8 = 1;
@@ -129,6 +130,14 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Message<'_>>, BadBatch> {
 /// Encodes fields. The types that services send always encode; an error would return no bytes, which no reader accepts.
 pub fn encode(fields: &impl Serialize) -> Vec<u8> {
     postcard::to_vec(fields).unwrap_or_default()
+}
+
+/// Decodes fields, and ignores those that a later release has appended.
+///
+/// # Errors
+/// Fails if the bytes do not begin with a `T`.
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, WireError> {
+    Ok(postcard::from_bytes(bytes)?)
 }
 
 /// Appends a varint.

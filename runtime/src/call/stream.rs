@@ -23,9 +23,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::call::open_calls::OpenCall;
 use crate::call::reply::Reply;
-use crate::codec::Refused;
-use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
+use crate::codec::{Refused, WireError};
 use crate::error::CallError;
 use crate::escaped::Escaped;
 

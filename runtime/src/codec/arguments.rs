@@ -15,8 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::nesting::LEVELS_MAX;
-use super::{Refused, append_observed, by_name, context, put_varint, take_fixed};
-use crate::codec::WireError;
+use super::{Refused, WireError, append_observed, by_name, context, put_varint, take_fixed};
 use crate::codec::envelope::{Envelope, SHARED_BYTES_MIN};
 use crate::codec::round_trip::{RoundTrip, Sent};
 

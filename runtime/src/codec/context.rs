@@ -1,12 +1,13 @@
 //! What a decoder needs, and serde cannot pass: the envelope whose memory values may share, the text of an error, and the
 //! encoding of a reply.
 
-use crate::codec::WireError;
 use std::cell::{Cell, RefCell};
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 
 use bytes::Bytes;
+
+use crate::codec::WireError;
 
 thread_local! {
     /// The envelope that this thread is decoding, if decoded values may share its memory. A guard empties it, so it
@@ -35,7 +36,7 @@ pub fn is_reply_named() -> bool {
 /// Returns an error for which [`explanation_of`] gives this text. A `WireError` cannot carry it.
 #[cold]
 pub(crate) fn explained(why: String) -> WireError {
-    // On a thread that is exiting, the error keeps postcard's own text.
+    // On a thread that is exiting, the error keeps its own text.
     let _ = EXPLANATION.try_with(|explanation| explanation.set(Some(why)));
     WireError::SerdeDeCustom
 }

@@ -6,16 +6,14 @@
 mod parts;
 
 use std::any::type_name;
-use std::convert::Infallible;
 use std::fmt;
 
 use parts::Parts;
 use postcard::Serializer as Postcard;
-use postcard::ser_flavors::Flavor;
 use serde::ser::{Serialize, Serializer};
 
-use super::Refused;
 use super::form::Kind;
+use super::{Append, Refused};
 
 /// Observes the structure of a value while it is encoded. Methods that are not overridden cost nothing.
 pub(crate) trait Observer {
@@ -56,19 +54,14 @@ pub(crate) trait Observer {
 
 impl Observer for () {}
 
-/// Takes the encoded bytes, and never fails.
-pub(crate) trait Output: Flavor<PushError = Infallible, FinalizeError = Infallible> {}
-
-impl<F: Flavor<PushError = Infallible, FinalizeError = Infallible>> Output for F {}
-
-pub(crate) struct Encoder<F: Output, N> {
-    pub(crate) to: Postcard<F>,
+pub(crate) struct Encoder<'o, N> {
+    pub(crate) to: Postcard<Append<'o>>,
     pub(crate) observer: N,
     /// How many further levels may be opened.
     pub(crate) levels_left: usize,
 }
 
-impl<F: Output, N: Observer> Encoder<F, N> {
+impl<'o, N: Observer> Encoder<'o, N> {
     #[inline]
     fn open_level(&mut self) -> Result<(), Refused> {
         if self.levels_left == 0 {
@@ -90,13 +83,13 @@ impl<F: Output, N: Observer> Encoder<F, N> {
 
     /// Opens a level, which the `end` of the parts closes.
     #[inline]
-    fn parts_at(&mut self, name: &'static str, position: u64) -> Result<Parts<'_, F, N>, Refused> {
+    fn parts_at(&mut self, name: &'static str, position: u64) -> Result<Parts<'_, 'o, N>, Refused> {
         self.open_level()?;
         Ok(Parts { encoder: self, name, position, next: 0 })
     }
 
     #[inline]
-    fn parts(&mut self, name: &'static str) -> Result<Parts<'_, F, N>, Refused> {
+    fn parts(&mut self, name: &'static str) -> Result<Parts<'_, 'o, N>, Refused> {
         self.parts_at(name, self.observer.position())
     }
 
@@ -122,16 +115,16 @@ macro_rules! plain {
     )*};
 }
 
-impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
+impl<'a, 'o, N: Observer> Serializer for &'a mut Encoder<'o, N> {
     type Ok = ();
     type Error = Refused;
-    type SerializeSeq = Parts<'a, F, N>;
-    type SerializeTuple = Parts<'a, F, N>;
-    type SerializeTupleStruct = Parts<'a, F, N>;
-    type SerializeTupleVariant = Parts<'a, F, N>;
-    type SerializeMap = Parts<'a, F, N>;
-    type SerializeStruct = Parts<'a, F, N>;
-    type SerializeStructVariant = Parts<'a, F, N>;
+    type SerializeSeq = Parts<'a, 'o, N>;
+    type SerializeTuple = Parts<'a, 'o, N>;
+    type SerializeTupleStruct = Parts<'a, 'o, N>;
+    type SerializeTupleVariant = Parts<'a, 'o, N>;
+    type SerializeMap = Parts<'a, 'o, N>;
+    type SerializeStruct = Parts<'a, 'o, N>;
+    type SerializeStructVariant = Parts<'a, 'o, N>;
 
     plain! {
         serialize_bool(bool) Bool;
@@ -217,7 +210,7 @@ impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
     }
 
     #[inline]
-    fn serialize_seq(self, len: Option<usize>) -> Result<Parts<'a, F, N>, Refused> {
+    fn serialize_seq(self, len: Option<usize>) -> Result<Parts<'a, 'o, N>, Refused> {
         self.observer.kind(Kind::Many);
         self.to.serialize_seq(len)?;
         if len != Some(0) {
@@ -227,7 +220,7 @@ impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
     }
 
     #[inline]
-    fn serialize_tuple(self, _: usize) -> Result<Parts<'a, F, N>, Refused> {
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a, 'o, N>, Refused> {
         self.parts("")
     }
 
@@ -236,7 +229,7 @@ impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
         self,
         name: &'static str,
         _: usize,
-    ) -> Result<Parts<'a, F, N>, Refused> {
+    ) -> Result<Parts<'a, 'o, N>, Refused> {
         let position = self.observer.named(name);
         self.parts_at(name, position)
     }
@@ -248,18 +241,18 @@ impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
         index: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts<'a, F, N>, Refused> {
+    ) -> Result<Parts<'a, 'o, N>, Refused> {
         self.variant(name, index, variant)?;
         self.parts(variant)
     }
 
     #[inline]
-    fn serialize_map(self, len: Option<usize>) -> Result<Parts<'a, F, N>, Refused> {
+    fn serialize_map(self, len: Option<usize>) -> Result<Parts<'a, 'o, N>, Refused> {
         self.serialize_seq(len)
     }
 
     #[inline]
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a, F, N>, Refused> {
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a, 'o, N>, Refused> {
         self.serialize_tuple_struct(name, 0)
     }
 
@@ -270,7 +263,7 @@ impl<'a, F: Output, N: Observer> Serializer for &'a mut Encoder<F, N> {
         index: u32,
         variant: &'static str,
         len: usize,
-    ) -> Result<Parts<'a, F, N>, Refused> {
+    ) -> Result<Parts<'a, 'o, N>, Refused> {
         self.serialize_tuple_variant(name, index, variant, len)
     }
 

@@ -11,8 +11,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::codec::WireError;
-use crate::codec::{Refused, append_bytes};
+use crate::codec::{Refused, WireError, append_bytes};
 use crate::panics::discard;
 
 /// The minimum length in bytes at which a [`Bytes`] is shared instead of copied. A shorter one is copied into the

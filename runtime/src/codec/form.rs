@@ -21,8 +21,7 @@ use variants::{Pass, Written};
 
 use super::encoder::{Encoder, Observer};
 use super::nesting::{self, LEVELS_MAX};
-use super::{Append, Refused, decode, named};
-use crate::codec::WireError;
+use super::{Append, Refused, WireError, decode, named};
 use crate::panics::catch_panic;
 
 /// The type tag of a stored value, which says how its bytes are read.

@@ -13,7 +13,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
 use starlings_runtime::Node;
-use starlings_runtime::WireError;
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Problem;
 use tokio::sync::OnceCell;
@@ -244,10 +243,8 @@ impl Stage {
     }
 
     fn of(loaded: &Loaded) -> Result<Option<Self>, TableError> {
-        let stage = loaded.state.as_ref().map(|it| postcard::from_bytes(&it.bytes)).transpose();
-        stage
-            .map_err(WireError::from)
-            .map_err(|why| TableError::BadValue(format!("cannot decode the move's stage: {why}")))
+        let stage = loaded.state.as_ref().map(|it| batch::decode(&it.bytes)).transpose();
+        stage.map_err(|why| TableError::BadValue(format!("cannot decode the move's stage: {why}")))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::WireError;
+use starlings_replication::proto::batch;
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Namespace;
 
@@ -86,8 +86,7 @@ impl Ledger {
             return Ok(Self::default());
         }
 
-        postcard::from_bytes(bytes)
-            .map_err(WireError::from)
+        batch::decode(bytes)
             .map_err(|error| format!("the outbox beside the state cannot be read: {error}"))
     }
 }

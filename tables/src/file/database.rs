@@ -13,10 +13,9 @@
 use redb::{
     Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, WriteTransaction,
 };
-use serde::de::DeserializeOwned;
 use starlings_replication::disk::{Failure, Refusal};
+use starlings_replication::proto::batch::decode;
 use starlings_runtime::NodeId;
-use starlings_runtime::WireError;
 use starlings_runtime::ordered::OrdMap;
 
 use super::layout::{self, Format, WITH_DURABLE_ROWS};
@@ -110,10 +109,6 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
         entries.insert(index.value(), decode(entry.value())?);
     }
     Ok(Some(Contents { has_durable_rows, node, identity, snapshot, entries, wal_seed }))
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
-    Ok(postcard::from_bytes(bytes)?)
 }
 
 /// Writes changes of the Raft log, and perhaps a snapshot, to a database that has the rows `has`. Returns whether it then has

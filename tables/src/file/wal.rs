@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
 use starlings_replication::disk::{Failure, Refusal};
-use starlings_runtime::WireError;
+use starlings_replication::proto::batch;
 use starlings_runtime::ordered::OrdMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -208,7 +208,7 @@ pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Vec<Record<'static>>,
     let mut records = Vec::new();
     let mut end = 0;
     while let Some(payload) = payload_at(&log, end, seed) {
-        records.push(postcard::from_bytes(payload).map_err(WireError::from)?);
+        records.push(batch::decode(payload)?);
         end += HEADER_BYTES + payload.len();
     }
     let mark = Mark::read(parts, seed)?;

@@ -4,7 +4,6 @@
 
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
-use starlings_runtime::WireError;
 
 use crate::error::TableError;
 use crate::proto::row::Row;
@@ -73,7 +72,7 @@ impl<'a> Description<'a> {
         };
         let bad =
             |error| TableError::BadValue(format!("cannot decode the table's metadata: {error}"));
-        Ok(Some(postcard::take_from_bytes(bytes).map_err(WireError::from).map_err(bad)?.0))
+        Ok(Some(batch::decode(bytes).map_err(bad)?))
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

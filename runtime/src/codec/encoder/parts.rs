@@ -7,18 +7,18 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant,
 };
 
-use super::{Encoder, Observer, Output};
+use super::{Encoder, Observer};
 use crate::codec::Refused;
 
 /// The serializer for the fields or elements of one compound value.
-pub(crate) struct Parts<'a, F: Output, N> {
-    pub(super) encoder: &'a mut Encoder<F, N>,
+pub(crate) struct Parts<'a, 'o, N> {
+    pub(super) encoder: &'a mut Encoder<'o, N>,
     pub(super) name: &'static str,
     pub(super) position: u64,
     pub(super) next: u64,
 }
 
-impl<F: Output, N: Observer> Parts<'_, F, N> {
+impl<N: Observer> Parts<'_, '_, N> {
     #[inline]
     fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Refused> {
         self.encoder.observer.part(self.position, self.next);
@@ -43,7 +43,7 @@ impl<F: Output, N: Observer> Parts<'_, F, N> {
 
 macro_rules! in_order {
     ($($part:ident $method:ident;)*) => {$(
-        impl<F: Output, N: Observer> $part for Parts<'_, F, N> {
+        impl<N: Observer> $part for Parts<'_, '_, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -69,7 +69,7 @@ in_order! {
 
 macro_rules! by_name {
     ($($part:ident;)*) => {$(
-        impl<F: Output, N: Observer> $part for Parts<'_, F, N> {
+        impl<N: Observer> $part for Parts<'_, '_, N> {
             type Ok = ();
             type Error = Refused;
 
@@ -101,7 +101,7 @@ by_name! {
     SerializeStructVariant;
 }
 
-impl<F: Output, N: Observer> SerializeSeq for Parts<'_, F, N> {
+impl<N: Observer> SerializeSeq for Parts<'_, '_, N> {
     type Ok = ();
     type Error = Refused;
 
@@ -117,7 +117,7 @@ impl<F: Output, N: Observer> SerializeSeq for Parts<'_, F, N> {
     }
 }
 
-impl<F: Output, N: Observer> SerializeMap for Parts<'_, F, N> {
+impl<N: Observer> SerializeMap for Parts<'_, '_, N> {
     type Ok = ();
     type Error = Refused;
 

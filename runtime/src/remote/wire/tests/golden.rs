@@ -7,9 +7,8 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::codec::WireError;
-use crate::codec::decode;
 use crate::codec::fingerprint::{Shape, method_key, method_key_of, shape};
+use crate::codec::{WireError, decode};
 use crate::identity::NodeId;
 use crate::node::types::Schemas;
 use crate::pid::AnyPid;
