@@ -45,7 +45,7 @@ class Advisories(unittest.TestCase):
         self.assert_check(self.with_lock_file("target/one", "1.54.0"), 0, "")
 
     def test_an_advisory_is_accepted_only_in_its_lock_file(self):
-        for path, status in [("benches/kameo_remote", 0), ("fuzz", 1)]:
+        for path, status in [("benches/kameo_remote", 0), ("tests/fuzz", 1)]:
             self.assert_check(self.with_lock_file(path, "0.25.2", "hickory-proto"), status, "RUSTSEC-2026-0119")
 
     def test_age_is_a_warning(self):

@@ -1,4 +1,4 @@
-//! Entry points into this crate's private code for the fuzz targets in `fuzz/`. This module exists only with
+//! Entry points into this crate's private code for the fuzz targets in `tests/fuzz/`. This module exists only with
 //! `--cfg starlings_fuzz`.
 
 pub mod named;

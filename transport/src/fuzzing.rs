@@ -1,4 +1,4 @@
-//! The internals of this crate that the fuzz targets in `fuzz/` need. Exists only with `--cfg starlings_fuzz`.
+//! The internals of this crate that the fuzz targets in `tests/fuzz/` need. Exists only with `--cfg starlings_fuzz`.
 
 use std::future::Future as _;
 use std::pin::pin;

@@ -68,7 +68,7 @@ local function row_keys(from, to, count)
   return redis.call('ZRANGEBYLEX', ROW_KEYS, '[' .. from, '(' .. to, 'LIMIT', 0, count)
 end
 
--- Whether a message waits for an actor. `tables/src/durable/stored.rs` defines the keys of table 1.
+-- Whether a message waits for an actor. `extensions/tables/src/durable/stored.rs` defines the keys of table 1.
 local function has_messages(kind, key)
   local prefix = '\1' .. kind:gsub('%z', '\0\255') .. '\0\0' .. key:gsub('%z', '\0\255') .. '\0'
   return #row_keys(prefix .. '\0', prefix .. '\1', 1) > 0

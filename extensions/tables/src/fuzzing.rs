@@ -1,4 +1,4 @@
-//! The internals of this crate that the fuzz targets in `fuzz/` need. Exists only with `--cfg starlings_fuzz`.
+//! The internals of this crate that the fuzz targets in `tests/fuzz/` need. Exists only with `--cfg starlings_fuzz`.
 
 pub use crate::backup::fuzzing::{read_backup, with_checksum, write_backup};
 pub use crate::file::fuzzing::{Contents, MemoryFile};

@@ -1,4 +1,4 @@
-//! Private parts of this crate that the fuzz targets in `fuzz/` need. Compiled only with `--cfg starlings_fuzz`.
+//! Private parts of this crate that the fuzz targets in `tests/fuzz/` need. Compiled only with `--cfg starlings_fuzz`.
 
 use std::time::Duration;
 

@@ -46,7 +46,7 @@ pub fn backups() -> Vec<Vec<u8>> {
         rows.set(version, table, key.as_bytes(), row);
     }
     let backup = |rows| write_backup(&View { rows, index: 3, group: GROUP });
-    let pinned = include_bytes!("../../../tables/src/backup/tests/format-1.backup");
+    let pinned = include_bytes!("../../../../extensions/tables/src/backup/tests/format-1.backup");
     let backups = [backup(Rows::default()), backup(rows), pinned.to_vec()];
     backups.map(|bytes| bytes[..bytes.len() - CHECKSUM_BYTES].to_vec()).into()
 }

@@ -1,4 +1,4 @@
-//! Converts between the corpus and the folders of files that other fuzzing engines use; see fuzz/README.md.
+//! Converts between the corpus and the folders of files that other fuzzing engines use; see tests/fuzz/README.md.
 //!
 //! `files FOLDER` writes the inputs of all targets to that folder. `files TARGET FOLDER` prints the inputs that an engine
 //! has kept for one target, as lines of the corpus.

@@ -2,7 +2,7 @@
 //! not panic. Most also check further properties.
 //!
 //! `targets` defines one function for each target. `mutate` derives new inputs without coverage feedback, and
-//! `src/bin/libfuzzer.rs` runs a target with it. See `fuzz/README.md` for instructions.
+//! `src/bin/libfuzzer.rs` runs a target with it. See `tests/fuzz/README.md` for instructions.
 
 pub mod corpus;
 pub mod mutate;

@@ -1,4 +1,4 @@
-//! One target, named by `STARLINGS_FUZZ_TARGET`, run by libFuzzer: see fuzz/README.md.
+//! One target, named by `STARLINGS_FUZZ_TARGET`, run by libFuzzer: see tests/fuzz/README.md.
 
 #![no_main]
 
