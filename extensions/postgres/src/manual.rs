@@ -1,4 +1,4 @@
 //! The code of the manual, for `cargo test --doc`.
 
-#[doc = include_str!("../../../docs/databases.md")]
-struct Databases;
+#[doc = include_str!("../../../docs/stores.md")]
+struct Stores;

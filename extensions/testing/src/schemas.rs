@@ -45,7 +45,7 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 /// The messages and stored values of a program, for a test that fails when a change would break an upgrade.
 ///
 /// [`Schemas::check`] compares them with a lock file that you commit, and says what each change would do to running
-/// nodes and stored data. `docs/schema-lock.md` is the guide.
+/// nodes and stored data. `docs/upgrades.md` is the guide.
 ///
 /// Messages are compared by the rules that nodes use. For a stored type, the file keeps encoded samples of every
 /// variant, which the test decodes with the current type, and records what the old build accepts.

@@ -8,8 +8,7 @@ use super::manual::{guarantees, promises};
 use super::{report, root, sources};
 
 /// The guarantees that the README's command cannot test, each with what its tests need.
-const NEED_MORE: &[(&str, &str)] =
-    &[("node.blocked", "real threads"), ("store.same", "Postgres and Redis servers")];
+const NEED_MORE: &[(&str, &str)] = &[("node.blocked", "real threads")];
 
 #[test]
 fn every_guarantee_has_a_test_in_a_default_member() {
