@@ -5,7 +5,7 @@ from pathlib import Path
 
 BLOCK = re.compile(r"^```(?P<language>\w*)[^\n]*\n(?P<code>.*?)^```$", re.M | re.S)
 
-# The listings of these pages are parts of programs: those of `tests/tutorial`, and `examples/lobby`.
+# The listings of these pages of a release are parts of programs: those of `tests/tutorial`, and `examples/lobby`.
 TUTORIALS = ["docs/first-cluster.md", "docs/tutorial.md"]
 LOBBY = "docs/lobby.md"
 

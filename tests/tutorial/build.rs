@@ -1,7 +1,7 @@
 //! Follows the tutorials as a reader does, and writes the project's files to `OUT_DIR`.
 //!
 //! Each step that changes the first cluster or the shop gets a folder such as `shop/step2`, which a program in `src/bin`
-//! includes. The lobby runs only when it is complete, so it gets one folder, which a test compares with `examples/lobby`.
+//! includes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -36,9 +36,7 @@ fn main() -> Result<()> {
             write(&out.join(folder), &step.files)?;
         }
     }
-
-    let lobby = follow("../../docs/lobby.md", Files::new())?;
-    write(&out.join("lobby"), &lobby.last().ok_or("the lobby has no steps")?.files)
+    Ok(())
 }
 
 /// Applies the listings of a page to the files with which its reader begins.

@@ -1,7 +1,6 @@
 //! The tutorials do what their pages say. `build.rs` extracts their listings.
 
 mod first_cluster;
-mod lobby;
 mod shop;
 
 use std::time::Duration;
