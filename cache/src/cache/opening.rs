@@ -44,6 +44,10 @@ impl CacheOpening {
     ///
     /// On this node, `update`, `put_if_absent` and `get_or_load` treat an evicted key as absent, and their write replaces
     /// the value on all nodes.
+    ///
+    /// While a replica without a limit is disconnected, the others exceed their limits to keep the writes that it lacks. If you
+    /// mix limited and unlimited replicas, keep at least two unlimited ones, or removed entries can reappear after a long
+    /// disconnection.
     pub const fn max_entries(mut self, entries: u64) -> Self {
         self.options.limit = Some(Limit::Entries(entries));
         self

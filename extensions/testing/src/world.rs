@@ -49,6 +49,9 @@ use crate::scheduler::{ProcessId, Scheduler, TaskHandle};
 /// - A node with `gossip` does not start, because gossip needs a real UDP socket.
 ///
 /// A debug build is many times slower, so use `cargo test --release` for long runs.
+///
+/// Unlike a real network, a world does not resume sessions unless both builders have `recovery(Recovery::Resume)`. Everything
+/// runs on one thread, so a world cannot find races between threads.
 #[doc(alias("simulation", "deterministic", "DST"))]
 #[derive(Clone)]
 pub struct World(Rc<Inner>);

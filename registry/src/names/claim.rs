@@ -80,6 +80,9 @@ impl Claim {
     /// Against a claim without this option, the usual rules apply: the claim fails with `Taken` if that owner is known, unless you
     /// add [`take_over`](Self::take_over), and the ordinary rule decides a conflict. Avoid mixing the two kinds for one name: if an
     /// ordinary claim is in conflict with an older and a newer one of this kind, all three actors may lose.
+    ///
+    /// Since a slow `terminate` can run after the new owner's `init`, it should not mark the user as offline if the reason is
+    /// `NameConflict`.
     #[doc(alias("last writer wins", "latest wins", "single session", "login"))]
     pub const fn newest_wins(mut self) -> Self {
         self.terms.newest_wins = true;

@@ -79,6 +79,8 @@ use crate::remote::decoding::decoding_node;
 /// Its calls and casts fail with `NoProc` once the child is removed, or that node has shut down or restarted. While that node
 /// cannot be reached, calls fail with `Unavailable`.
 ///
+/// When a child is removed, another node's queued casts to its local name become dead letters after 30 s instead of at once.
+///
 /// A durable send refuses both kinds, as its receiver and in its arguments.
 ///
 /// # Interfaces
@@ -153,6 +155,9 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     ///
     /// The result has the same address, so one that is made from a pid does not follow restarts. Its messages stay in order with
     /// those through the source.
+    ///
+    /// If the actor of a pid crashes, a queued call through its `Ref` fails with `NoProc` on the actor's node, and with `Down` on
+    /// any other.
     #[must_use]
     pub fn to(address: impl IntoRef<A>) -> Self {
         IntoRef::to_ref(&address)
@@ -213,7 +218,7 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     /// Returns the same address for use from `node`.
     ///
     /// A `Ref` that a node has created, received in a message or read from a table is already bound. One that was decoded
-    /// elsewhere, for example from JSON, fails with `BadAddress` until it is bound.
+    /// elsewhere, for example from JSON or from a cache, fails with `BadAddress` until it is bound.
     #[must_use]
     pub fn bind(&self, node: &Node) -> Self
     where

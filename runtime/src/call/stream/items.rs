@@ -55,6 +55,9 @@ const LOCAL_BURST_MAX: usize = 1024;
 /// gives up after 5 s without an item. The successful end of a stream waits until the state that the actor persists is stored, as a reply does.
 /// Items and errors do not wait for that.
 ///
+/// Between nodes, a stream carries at most 1,024 items or 256 KiB in each round trip. Over a long link, send small values in
+/// chunks, such as a `Vec` of them.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("../../examples/stream.md"))]
