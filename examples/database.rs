@@ -1,5 +1,5 @@
 //! A read-through cache with a size limit in front of a database. Concurrent callers share one load of a missing value,
-//! and the value is replicated to all nodes. To keep the state of actors in a database, see the manual's page "Postgres and Redis".
+//! and the value is replicated to all nodes. To keep the state of actors in a database, see the manual's page "Stores".
 
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};

@@ -51,8 +51,8 @@ pub struct Token {
 /// A distributed lock that this node holds. `node.lock(keys)` and [`Tables::lock`] acquire one.
 ///
 /// Use a lock when two nodes doing the same work at once would cause harm. To update rows, use a
-/// [transaction](Tables::transaction) instead. Give every node the list of voters, because a node without it grants
-/// locks by itself.
+/// [transaction](Tables::transaction) instead. Give every node the same voters or database, because a node whose tables
+/// are [alone](crate::TablesConfig::alone) grants locks by itself.
 ///
 /// Cloning is cheap, and the lock is released when the last clone is dropped. The lock of a strong name is an
 /// exception: it stays with its actor.
