@@ -235,6 +235,7 @@ impl<A: Spawnable> Keyed<A> {
     /// Any node can [start](crate::Kind::start), [stop](crate::Kind::stop) and [list](crate::Kind::list) residents. A message
     /// never starts one: a call to an unknown id fails with `Start`, whose exit reason has the kind `NoResident`, and a cast
     /// becomes a dead letter. [`RefError::is_no_resident`](starlings_runtime::RefError::is_no_resident) recognizes that error.
+    /// Such a call is not reported as a problem, and neither is a broadcast that meets a finished resident.
     ///
     /// A resident ends when it exits with the reason `Normal`, or is stopped. After any other exit, or the loss of its node,
     /// it starts again with the same arguments, and with its last [checkpoint](Self::checkpoints). It is never passivated for
