@@ -5,13 +5,13 @@
 #![cfg(unix)]
 
 #[expect(dead_code, reason = "the observer's tests use the rest")]
-#[path = "../../../../tests/tests/observer/browser.rs"]
+#[path = "../../../../tests/processes/tests/observer/browser.rs"]
 mod browser;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
-#[path = "../../../../tests/tests/observer/programs.rs"]
+#[path = "../../../../tests/processes/tests/observer/programs.rs"]
 mod programs;
 #[expect(dead_code, reason = "the tests of the databases use the rest")]
-#[path = "../../../../tests/tests/databases/servers.rs"]
+#[path = "../../../../tests/processes/tests/databases/servers.rs"]
 mod servers;
 
 mod client;

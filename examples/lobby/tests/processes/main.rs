@@ -5,19 +5,19 @@
 #![cfg(unix)]
 
 #[expect(dead_code, reason = "the observer's tests use the rest")]
-#[path = "../../../../tests/tests/observer/browser.rs"]
+#[path = "../../../../tests/processes/tests/observer/browser.rs"]
 mod browser;
 #[cfg(target_os = "linux")]
-#[path = "../../../../tests/tests/it/discovery/containers.rs"]
+#[path = "../../../../tests/processes/tests/it/discovery/containers.rs"]
 mod containers;
 #[cfg(target_os = "linux")]
 #[expect(dead_code, reason = "the tests of discovery use the rest")]
-#[path = "../../../../tests/tests/it/discovery/dnsmasq.rs"]
+#[path = "../../../../tests/processes/tests/it/discovery/dnsmasq.rs"]
 mod dnsmasq;
 #[path = "../../src/local.rs"]
 mod local;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
-#[path = "../../../../tests/tests/observer/programs.rs"]
+#[path = "../../../../tests/processes/tests/observer/programs.rs"]
 mod programs;
 
 mod bot;

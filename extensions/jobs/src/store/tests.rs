@@ -2,7 +2,7 @@ use super::*;
 use crate::proto::picking::Offer;
 use crate::proto::wire::{Failure, Outcome};
 
-/// The head of `old@test` in its first epoch, as `tests/tests/databases/schema-1.sql` has it.
+/// The head of `old@test` in its first epoch, as `tests/processes/tests/databases/schema-1.sql` has it.
 const HEAD: &[u8] = b"\x01\x08old@test\xbb\xbd\xa5\x82\xd7\xf8\x98\x03\x16\0\0\0\x01\0";
 
 #[test]

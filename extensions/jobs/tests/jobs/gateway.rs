@@ -1,4 +1,4 @@
-//! Workers outside the cluster, on a network in memory. `tests/tests/it/gateway.rs` tests them over WebSocket.
+//! Workers outside the cluster, on a network in memory. `tests/processes/tests/it/gateway.rs` tests them over WebSocket.
 
 use std::time::Duration;
 

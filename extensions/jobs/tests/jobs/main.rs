@@ -7,12 +7,12 @@
 mod bad_input;
 mod charging;
 mod coalescing;
-#[path = "../../../../tests/quick/tests/guarantees/jobs/common.rs"]
 mod common;
 mod cron;
 mod deadlines;
 mod delivery;
 mod drains;
+mod failover;
 mod formats;
 mod gateway;
 mod late_messages;
@@ -21,8 +21,11 @@ mod listing;
 mod parameters;
 mod pools;
 mod prefetch;
+mod queues;
+mod reminders;
 mod resources;
 mod retries;
 mod traces;
+mod transactions;
 mod visibility;
 mod writing;

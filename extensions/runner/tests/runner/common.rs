@@ -47,7 +47,7 @@ impl Service {
     /// Starts the process with its probes, and with these variables, of which the last of each name applies.
     pub(crate) fn start(&mut self, variables: &[(&str, &str)]) -> &mut Self {
         let mut command = if self.program == "counters" {
-            Command::new(starlings_tests::binary::example("counters"))
+            Command::new(starlings_processes::binary::example("counters"))
         } else {
             let mut command = Command::new(std::env::current_exe().unwrap());
             command.args(["--exact", "programs::program", "--nocapture"]);

@@ -56,7 +56,7 @@ impl Cluster {
 
     /// Returns whether the shell's `init` succeeds on a node.
     async fn init(&self, index: usize) -> bool {
-        let mut shell = tokio::process::Command::new(starlings_tests::binary::starlings());
+        let mut shell = tokio::process::Command::new(starlings_processes::binary::starlings());
         shell.env_clear().env("STARLINGS_COOKIE", COOKIE).env("STARLINGS_NAMES", "off");
         shell.args(["attach", &self.addresses[index].to_string(), "init"]);
         shell.status().await.unwrap().success()

@@ -143,7 +143,7 @@ async fn the_shell_attaches_with_the_same_quoted_cookie() {
     let variables = [MEMORY, ("NODE", "a@localhost"), ("LISTEN", &listen), ("COOKIE", &cookie)];
     service.start(&variables).ready().await;
     for cookie in [&cookie, COOKIE] {
-        let mut shell = tokio::process::Command::new(starlings_tests::binary::starlings());
+        let mut shell = tokio::process::Command::new(starlings_processes::binary::starlings());
         shell.env_clear().env("STARLINGS_COOKIE", cookie).env("STARLINGS_NAMES", "off");
         let output = shell.args(["attach", &listen, "nodes"]).output().await.unwrap();
         assert!(output.status.success(), "{output:?}");

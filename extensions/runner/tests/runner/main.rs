@@ -1,4 +1,4 @@
-//! The runner in real processes. The tests of its settings and those in virtual time are in `tests/logic`.
+//! The runner in real processes. The tests of its settings and those in virtual time are in `tests/extensions`.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
@@ -14,9 +14,9 @@ mod procedures;
 mod programs;
 mod recovery;
 #[expect(dead_code, reason = "these tests need only single servers")]
-#[path = "../../../../tests/tests/databases/servers.rs"]
+#[path = "../../../../tests/processes/tests/databases/servers.rs"]
 mod servers;
-#[path = "../../../../tests/quick/tests/guarantees/runner/shop.rs"]
+#[path = "../../../../tests/extensions/tests/operations/runner/shop.rs"]
 mod shop;
 mod site;
 mod storeless;

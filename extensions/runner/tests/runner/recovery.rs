@@ -71,7 +71,7 @@ async fn a_service_resumes_unless_the_variable_is_off() {
 }
 
 fn shell(listen: &str, recovery: &str) -> Command {
-    let mut shell = Command::new(starlings_tests::binary::starlings());
+    let mut shell = Command::new(starlings_processes::binary::starlings());
     shell.env_clear().env("STARLINGS_COOKIE", COOKIE).env("STARLINGS_NAMES", "off");
     shell.env("STARLINGS_RECOVERY", recovery).kill_on_drop(true);
     shell.args(["shell", "--name", "a@localhost", "--listen", listen]);

@@ -168,7 +168,7 @@ impl Site {
     pub(crate) async fn run_on(&self, host: usize, commands: &str) -> Result<(), String> {
         let script = format!("starlings() {{ \"$0\" \"$@\"; }}; {}", self.localize(commands));
         let mut shell = Command::new("sh");
-        shell.args(["-ec", &script]).arg(starlings_tests::binary::starlings());
+        shell.args(["-ec", &script]).arg(starlings_processes::binary::starlings());
         shell.current_dir(self.host(host).path()).stdin(Stdio::null()).kill_on_drop(true);
         for (name, value) in self.variables(host) {
             shell.env(format!("STARLINGS_{name}"), value);

@@ -1,0 +1,12 @@
+//! Planned stops, reports, warnings and the runner, on nodes that have the optional parts too, in virtual time.
+
+mod causes;
+mod continuations;
+mod diagnosed;
+mod problems;
+mod reports;
+mod runner;
+mod serving;
+mod stopping;
+mod waits;
+mod warnings;

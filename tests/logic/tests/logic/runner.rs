@@ -1,8 +1,0 @@
-//! The runner: its settings, and its services in a simulated world.
-
-mod access;
-mod crashes;
-mod labels;
-mod manifests;
-mod settings;
-mod storeless;

@@ -1,4 +1,0 @@
-//! The services of the runner in a simulated world.
-
-mod shop;
-mod simulated;

@@ -1,7 +1,0 @@
-//! Tables, locks and strong names on three voters.
-
-mod disks;
-mod locks;
-mod refusals;
-mod strong;
-mod three;

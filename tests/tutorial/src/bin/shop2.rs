@@ -1,3 +1,0 @@
-//! Step 2 of the shop.
-
-include!(concat!(env!("OUT_DIR"), "/shop/step2/main.rs"));
