@@ -5,6 +5,8 @@
 mod exited;
 pub mod groups;
 pub mod names;
+#[cfg(test)]
+mod tests;
 
 use crate::key::Key;
 

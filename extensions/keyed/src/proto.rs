@@ -35,6 +35,8 @@ mod report;
 pub(crate) mod resident;
 mod shards;
 pub(crate) mod side;
+#[cfg(test)]
+mod tests;
 pub(crate) mod window;
 mod wire;
 

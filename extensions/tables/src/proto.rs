@@ -52,6 +52,8 @@ mod reservations;
 mod snapshot_transfer;
 mod spare;
 mod state;
+#[cfg(test)]
+mod tests;
 mod window;
 
 use std::time::Duration;
