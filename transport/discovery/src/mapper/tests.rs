@@ -1,7 +1,7 @@
 //! Tests of nodes that register with each other on a port that only the test uses.
 
 #[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../../../tests/fixtures/src/ports.rs"]
+#[path = "../../../../tests/src/ports.rs"]
 mod ports;
 
 use starlings_runtime::Incarnation;
