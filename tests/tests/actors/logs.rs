@@ -1,5 +1,7 @@
 //! Tests of what a node logs.
 
+use std::io;
+
 use starlings_runtime::{Exit, ExitReason, Pid};
 use tokio::sync::oneshot;
 use tokio::time::timeout;

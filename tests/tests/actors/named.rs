@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods as _, Watcher, WatcherMethods as _, node};
+use crate::hanging::Hanging;
 
 const NAME: &str = "the.counter";
 
