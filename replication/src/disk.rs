@@ -156,12 +156,21 @@ fn build(path: &Path, prefix: &[u8]) -> Result<(), Failure> {
     format(&Kept::open(path)?, prefix)
 }
 
-/// Writes `prefix` and a database without entries to an empty file.
-fn format(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
+/// Writes the bytes that precede the database of an empty file.
+///
+/// # Errors
+/// Any I/O error.
+pub fn write_prefix(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
     // After one large write, Linux caches the prefix in large pages, and counts a whole one as written for each small save.
     for (offset, page) in (0..).step_by(PAGE_BYTES).zip(prefix.chunks(PAGE_BYTES)) {
         file.write(offset, page)?;
     }
+    Ok(())
+}
+
+/// Writes `prefix` and a database without entries to an empty file.
+fn format(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
+    write_prefix(file, prefix)?;
     let database = builder().create_with_backend(file.skip(prefix.len() as u64))?;
     Ok(database.begin_write()?.commit()?)
 }

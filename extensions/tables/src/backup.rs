@@ -6,7 +6,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `format` | the bytes of a backup, and their verification |
-//! | `writer`, `temporary` | writing them to a file |
+//! | `writer` | writing them to a file |
 //! | `remote` | fetching them from another node |
 //! | `restore` | making a tables file of them |
 
@@ -16,7 +16,6 @@ pub(crate) mod fuzzing;
 mod remote;
 #[cfg(feature = "durable")]
 mod restore;
-mod temporary;
 mod writer;
 
 use std::io;

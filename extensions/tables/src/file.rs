@@ -7,12 +7,12 @@
 //!
 //! Saves wait for the syncs of a background checkpoint, because both are in one file, and for its end if the other log
 //! fills up. A large checkpoint syncs the file about every 4 MiB, so that it delays other saves on the same disk only
-//! briefly. A full checkpoint raises the seed by two. In format 2, every checkpoint is a full one, and raises the seed
-//! by one.
+//! briefly. A full checkpoint raises the seed by two.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `layout` | the formats, and where the parts lie |
+//! | `conversion` | replacing a file of an earlier layout |
 //! | `wal`, `database`, `removals` | reading and writing each part |
 //! | `backlog` | what the database lacks, and which log is in use |
 //! | `space`, `discarded` | giving space back |
@@ -20,6 +20,7 @@
 //! | `writer` | the actor that makes the saves |
 
 mod backlog;
+mod conversion;
 mod database;
 mod discarded;
 #[cfg(starlings_fuzz)]
@@ -38,6 +39,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use redb::{Database, StorageBackend as _};
 use starlings_replication::disk::{self, Failure, Kept, Refusal};
+use starlings_runtime::service::Platform;
 use starlings_runtime::{Node, NodeId};
 
 use crate::error::TableError;
@@ -45,11 +47,12 @@ use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::wire::Head;
 use crate::proto::{Identity, Save, Saved};
+use crate::temporary::sync_folder_of;
 use backlog::{Backlog, Checkpoint};
 use database::{About, Contents, StoredRows};
-use layout::{Format, Layout};
+use layout::Layout;
 use reserve::Reserve;
-use wal::{EncodedRecord, Seed};
+use wal::{Appender, EncodedRecord, Seed};
 pub(crate) use writer::child;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
@@ -86,9 +89,6 @@ pub(crate) struct DueSave {
 /// The database.
 #[derive(Debug)]
 struct Open {
-    format: Format,
-    /// Whether checkpoints record [`layout::WITH_DURABLE_ROWS`].
-    has_durable_rows: bool,
     file: Kept,
     /// `None` before the first checkpoint, and after a transaction has failed.
     database: Option<Database>,
@@ -119,7 +119,7 @@ enum Deletion {
 }
 
 impl File {
-    /// Opens the file, or makes it, and reads it without a change to it.
+    /// Opens the file, or makes it, and reads it. Only a file of an earlier layout is changed, by its conversion.
     pub(crate) async fn load(
         path: PathBuf,
         node: &Node,
@@ -129,12 +129,24 @@ impl File {
         let (name, is_alone) = (node.name().clone(), list.is_empty());
         let advice = if list.iter().all(|voter| *voter == name) { DAMAGED_ALONE } else { DAMAGED };
         let load = move || -> Result<_, Failure> {
-            let file = Kept::open_on(&platform, &opened_path, &layout::prefix())?;
-            let mut loaded = Loaded::read(file, &name, is_alone).map_err(|it| match it {
-                Refusal::Unfit(why) => why,
-                Refusal::Damaged(why) => format!("the file is damaged ({why}): {advice}").into(),
-            })?;
+            let read = || -> Result<_, Failure> {
+                let file = Kept::open_on(&platform, &opened_path, &layout::prefix())?;
+                Loaded::read(file, &name, is_alone).map_err(|refusal| match refusal {
+                    Refusal::Unfit(why) => why,
+                    Refusal::Damaged(why) => {
+                        format!("the file is damaged ({why}): {advice}").into()
+                    }
+                })
+            };
+            let mut loaded = read()?;
+            while !loaded.backlog.has_two_logs() {
+                loaded.convert(&platform, &name)?;
+                loaded = read()?;
+            }
+
             if platform.simulator().is_none() {
+                // The last process may have been killed before the name of a new or converted file was durable.
+                let _ = sync_folder_of(loaded.open.file.path());
                 loaded.open.reserve = Reserve::beside(&loaded.open.file);
                 loaded.open.reserve.refill(&loaded.open.rows);
             }
@@ -194,19 +206,10 @@ impl File {
         }
     }
 
-    /// Makes the next save record that durable actors use rows. This waits for a checkpoint in the background.
-    fn raise_format(&self) {
-        if let Some(open) = self.open.lock().as_mut().filter(|open| !open.has_durable_rows) {
-            open.has_durable_rows = true;
-            self.backlog.lock().require_checkpoint();
-        }
-    }
-
     /// Makes a save. During a deletion, returns the rows that a snapshot has replaced, because freeing them may take long.
     fn save(&self, due: &DueSave) -> Result<Option<Rows>, Failure> {
         let DueSave { ref save, may_defer_snapshot } = *due;
-        let may_append =
-            save.snapshot.is_none() || (may_defer_snapshot && self.backlog.lock().has_two_logs());
+        let may_append = save.snapshot.is_none() || may_defer_snapshot;
         if may_append && let Some(mut record) = EncodedRecord::of(save)? {
             if self.backlog.lock().append(save, &mut record)? {
                 return Ok(None);
@@ -309,11 +312,9 @@ impl File {
 
 impl Loaded {
     fn read(file: Kept, node: &NodeId, is_alone: bool) -> Result<Self, Refusal> {
-        let Layout { format, logs, database: file } = Layout::of(file)?;
+        let Layout { logs, database: file } = Layout::of(file)?;
         let contents = disk::read(&file, database::read)?;
         let mut open = Open {
-            format,
-            has_durable_rows: contents.as_ref().is_some_and(|contents| contents.has_durable_rows),
             file,
             database: None,
             rows: Rows::default(),
@@ -322,8 +323,7 @@ impl Loaded {
             deletion: Deletion::Idle,
             reserve: Reserve::default(),
         };
-        let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed, .. }) =
-            contents
+        let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed }) = contents
         else {
             return Ok(Self { open, backlog: Backlog::read(logs, None)?, saved: None });
         };
@@ -349,6 +349,23 @@ impl Loaded {
         let saved = Saved { identity, snapshot, entries: entries.into_values().collect() };
         Ok(Self { open, backlog, saved: Some(saved) })
     }
+
+    /// Replaces the file by one of the current layout, and unlocks both.
+    fn convert(self, platform: &Platform, node: &NodeId) -> Result<(), Failure> {
+        // A simulated disk has only the files that this build has made, so this is the file of a cache.
+        if platform.simulator().is_some() {
+            return Err(database::FOREIGN.into());
+        }
+
+        let file = &self.open.file;
+        conversion::convert(file, node, self.saved.as_ref(), Kept::open).map_err(|why| {
+            format!(
+                "the file has an earlier format, and its conversion has failed ({why}); no data was lost: the node must be able to replace the file, and its folder must have space for a copy"
+            )
+        })?;
+        tracing::info!(%node, path = %file.path().display(), "the tables file was converted to the current format");
+        Ok(())
+    }
 }
 
 impl Open {
@@ -360,13 +377,7 @@ impl Open {
     ) -> Result<Option<Rows>, Failure> {
         let Checkpoint { ref identity, wal_seed, ref changes, ref snapshot } = *checkpoint;
         let opened = self.database.take().map_or_else(|| disk::open(&self.file), Ok)?;
-        let about = About {
-            format: self.format,
-            has_durable_rows: self.has_durable_rows,
-            node,
-            identity,
-            wal_seed,
-        };
+        let about = About { node, identity, wal_seed };
         let snapshot = snapshot.as_ref();
         let (doubtful, has_room) = (self.doubtful_rows.as_ref(), self.reserve.missing_bytes == 0);
         let has = StoredRows { certain: &self.rows, doubtful, has_room };
@@ -438,15 +449,27 @@ pub(crate) fn create(
     head: Head,
     fill: impl FnOnce(&mut Insert<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let file = Kept::open(path)?;
-    file.write(0, &layout::prefix())?;
-    let Layout { format, database: file, .. } = Layout::of(file)?;
-    let wal_seed = Some(Seed::default().next(&identity)?);
-    let about = About { format, has_durable_rows: false, node, identity: &identity, wal_seed };
+    let about = About { node, identity: &identity, wal_seed: Seed::default().next(&identity)? };
+    let write = |database: &Database| database::initialize(database, about, &head, fill);
+    initialize(&Kept::open(path)?, about.wal_seed, write)
+}
+
+/// Turns an empty file into a durable tables file, whose database `write` fills and gives this seed, and checks the result.
+fn initialize(
+    file: &Kept,
+    wal_seed: Seed,
+    write: impl FnOnce(&Database) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    disk::write_prefix(file, &layout::prefix())?;
+    let Layout { logs, database: file } = Layout::of(file.clone())?;
     let database = disk::open(&file)?;
-    let written = disk::caught(|| database::initialize(&database, about, &head, fill));
+    let written = disk::caught(|| write(&database));
     disk::close(database);
     written?;
+
+    // With this mark, a database that loses its only commit counts as damaged instead of new.
+    Appender::begin(wal_seed.log_in(&logs).ok_or("the file has no log")?.clone(), wal_seed)?;
+    file.sync_data()?;
     Ok(disk::read(&file, |_| Ok(()))?)
 }
 

@@ -16,7 +16,7 @@
 //! | actors that outlive their node | `state` (saved state), `durable`, `kept_keys` |
 //! | a database instead of the tables | `store` (the trait), `database` (a node's use of it) |
 //! | Raft | `proto` (state machine), `replica` (its effects and administration), `service`, `config` |
-//! | data on disk | `file`, `backup` |
+//! | data on disk | `file`, `backup`, `temporary` |
 
 #![cfg_attr(not(test), warn(clippy::disallowed_types))]
 
@@ -41,6 +41,7 @@ mod retries;
 mod service;
 mod state;
 mod table;
+mod temporary;
 #[cfg(test)]
 mod testing;
 mod transaction;

@@ -16,7 +16,6 @@ use starlings_runtime::NodeId;
 use starlings_runtime::service::Platform;
 
 use super::format::{self, Contents, Decoder, Header};
-use super::temporary::Temporary;
 use super::{BackupSummary, Fault, backup_error};
 use crate::config::TablesConfig;
 use crate::error::TableError;
@@ -25,6 +24,7 @@ use crate::proto::roster::ROSTER;
 use crate::proto::wire::{Config, Group, Head, Position, Sessions, first_index};
 use crate::proto::{Identity, member_id};
 use crate::replica::effects::micros;
+use crate::temporary::Temporary;
 
 /// Why an existing tables file is refused.
 const EXISTS: &str = "the file already exists, and a restore never replaces a tables file: stop the node and move the file away";

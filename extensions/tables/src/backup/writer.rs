@@ -7,9 +7,9 @@ use std::path::Path;
 use starlings_runtime::service::Platform;
 
 use super::format::{Contents, Decoder};
-use super::temporary::{CancelGuard, Temporary};
 use super::{BackupSummary, Fault, blocking, format};
 use crate::error::TableError;
+use crate::temporary::{CancelGuard, Temporary};
 
 /// Most bytes that are written between two syncs. A save of the tables on the same disk may have to wait for all unsynced
 /// bytes, and a disk writes 4 MiB in some tens of milliseconds.

@@ -1,6 +1,6 @@
 //! The saves that the database lacks, and the write-ahead logs that hold them.
 //!
-//! The database names the seed of the first log that it lacks. With two logs, the *active* one can be *sealed*, after which saves
+//! The database names the seed of the first log that it lacks. The *active* log can be *sealed*, after which saves
 //! go to the other log, with the next seed, while a checkpoint writes the sealed one to the database.
 //!
 //! Invariants:
@@ -38,7 +38,7 @@ pub(super) struct Backlog {
 /// What one transaction of the database writes.
 pub(super) struct Checkpoint {
     pub(super) identity: Identity,
-    pub(super) wal_seed: Option<Seed>,
+    pub(super) wal_seed: Seed,
     pub(super) changes: Arc<Changes>,
     pub(super) snapshot: Option<Snapshot>,
 }
@@ -82,6 +82,7 @@ impl Backlog {
         &self.changes
     }
 
+    /// Whether the file has the current layout. No other file takes saves.
     pub(super) const fn has_two_logs(&self) -> bool {
         self.logs.len() > 1
     }
@@ -118,7 +119,7 @@ impl Backlog {
 
     /// Continues in the other log, if that is free.
     fn seal(&mut self) {
-        if self.has_two_logs() && self.appender.is_some() && self.sealed.is_none() {
+        if self.appender.is_some() && self.sealed.is_none() {
             self.sealed = Some(Arc::new(std::mem::take(&mut self.changes)));
             self.seed = self.seed.plus(1);
             self.begin_log();
@@ -153,7 +154,7 @@ impl Backlog {
         self.appender.as_ref()?;
         Some(Checkpoint {
             identity: self.identity?,
-            wal_seed: Some(self.seed),
+            wal_seed: self.seed,
             changes: Arc::clone(self.sealed.as_ref()?),
             snapshot: self.snapshot.take(),
         })
@@ -164,15 +165,16 @@ impl Backlog {
         if self.is_closed {
             return Err("the file is closed".into());
         }
+        debug_assert!(self.has_two_logs(), "a file must be converted before its first save");
         self.appender = None;
         self.note(save);
         let mut changes = self.sealed.take().map(Arc::unwrap_or_clone).unwrap_or_default();
         changes.append(std::mem::take(&mut self.changes));
         let changes = Arc::clone(self.sealed.insert(Arc::new(changes)));
-        self.seed = self.seed.next(&save.identity)?.plus(usize::from(self.has_two_logs()));
+        self.seed = self.seed.next(&save.identity)?.plus(1);
         Ok(Checkpoint {
             identity: save.identity,
-            wal_seed: (!self.logs.is_empty()).then_some(self.seed),
+            wal_seed: self.seed,
             changes,
             snapshot: self.snapshot.take(),
         })

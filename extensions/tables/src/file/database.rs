@@ -18,7 +18,7 @@ use starlings_replication::proto::batch::decode;
 use starlings_runtime::NodeId;
 use starlings_runtime::ordered::OrdMap;
 
-use super::layout::{self, Format, WITH_DURABLE_ROWS};
+use super::layout::{self, FORMAT};
 use super::removals::Removals;
 use super::wal::{Changes, Seed};
 use super::{Insert, discarded, space};
@@ -28,7 +28,6 @@ use crate::proto::rows::Rows;
 use crate::proto::store::Snapshot;
 use crate::proto::tree::Item as _;
 use crate::proto::wire::{Entry, Head};
-use crate::table::catalog::{DURABLE_META, HAS_ROWS};
 
 pub(super) type RowsDefinition<'a> =
     TableDefinition<'a, (&'static str, &'static [u8]), &'static [u8]>;
@@ -39,9 +38,10 @@ const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 
 const WAL_SEED: &str = "wal_seed";
 
+pub(super) const FOREIGN: &str = "the file is not a Starlings tables file";
+
 /// What the database holds, without the saves in the write-ahead log.
 pub(super) struct Contents {
-    pub(super) has_durable_rows: bool,
     pub(super) node: String,
     pub(super) identity: Identity,
     pub(super) snapshot: Snapshot,
@@ -52,11 +52,9 @@ pub(super) struct Contents {
 /// The fields that every checkpoint writes.
 #[derive(Clone, Copy)]
 pub(super) struct About<'a> {
-    pub(super) format: Format,
-    pub(super) has_durable_rows: bool,
     pub(super) node: &'a NodeId,
     pub(super) identity: &'a Identity,
-    pub(super) wal_seed: Option<Seed>,
+    pub(super) wal_seed: Seed,
 }
 
 /// The rows that a database has.
@@ -76,7 +74,7 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
     if reading.list_tables()?.next().is_none() {
         return Ok(None);
     }
-    let foreign = || Refusal::Unfit("the file is not a Starlings tables file".into());
+    let foreign = || Refusal::Unfit(FOREIGN.into());
     let about = reading.open_table(ABOUT).map_err(|_| foreign())?;
     let field = |key: &str| -> Result<Vec<u8>, Refusal> {
         Ok(about.get(key)?.ok_or_else(foreign)?.value().to_vec())
@@ -84,12 +82,8 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
     let node = String::from_utf8(field("node")?)?;
 
     let format = u32::from_le_bytes(field("format")?[..].try_into()?);
-    let has_durable_rows = format == WITH_DURABLE_ROWS;
-    let has_log = if has_durable_rows {
-        about.get(WAL_SEED)?.is_some()
-    } else {
-        layout::format_of(format)? != Format::DatabaseOnly
-    };
+    layout::check_format(format)?;
+    let has_log = if format == FORMAT { about.get(WAL_SEED)?.is_some() } else { format > 1 };
     let wal_seed = if has_log {
         Some(Seed(u64::from_le_bytes(field(WAL_SEED)?[..].try_into()?)))
     } else {
@@ -108,7 +102,7 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
         let (index, entry) = entry?;
         entries.insert(index.value(), decode(entry.value())?);
     }
-    Ok(Some(Contents { has_durable_rows, node, identity, snapshot, entries, wal_seed }))
+    Ok(Some(Contents { node, identity, snapshot, entries, wal_seed }))
 }
 
 /// Writes changes of the Raft log, and perhaps a snapshot, to a database that has the rows `has`. Returns whether it then has
@@ -153,9 +147,6 @@ pub(super) fn initialize(
     write_head(&writing, head)?;
     let mut stored = writing.open_table(ROWS)?;
     fill(&mut |table, row| Ok(stored.insert((table, row.key()), row.bytes()).map(drop)?))?;
-    if stored.get((DURABLE_META, HAS_ROWS))?.is_some() {
-        writing.open_table(ABOUT)?.insert("format", &WITH_DURABLE_ROWS.to_le_bytes()[..])?;
-    }
     drop(stored);
     Ok(writing.commit()?)
 }
@@ -163,13 +154,10 @@ pub(super) fn initialize(
 fn begin(database: &Database, about: About<'_>) -> Result<WriteTransaction, Failure> {
     let writing = space::begin(database)?;
     let mut table = writing.open_table(ABOUT)?;
-    let format = if about.has_durable_rows { WITH_DURABLE_ROWS } else { about.format as u32 };
-    table.insert("format", &format.to_le_bytes()[..])?;
+    table.insert("format", &FORMAT.to_le_bytes()[..])?;
     table.insert("node", about.node.as_str().as_bytes())?;
     table.insert("identity", &postcard::to_vec(about.identity)?[..])?;
-    if let Some(Seed(seed)) = about.wal_seed {
-        table.insert(WAL_SEED, &seed.to_le_bytes()[..])?;
-    }
+    table.insert(WAL_SEED, &about.wal_seed.0.to_le_bytes()[..])?;
     drop(table);
     Ok(writing)
 }

@@ -102,7 +102,7 @@ impl MemoryFile {
     fn apply(&mut self, checkpoint: &Checkpoint) {
         checkpoint.changes.apply_to(&mut self.database.entries);
         self.database.saves = checkpoint.identity.saves;
-        self.wal_seed = checkpoint.wal_seed;
+        self.wal_seed = Some(checkpoint.wal_seed);
     }
 }
 

@@ -1,18 +1,18 @@
 //! Where the parts of a tables file lie.
 //!
 //! ```text
-//!   format 1   database
-//!   format 2   header (4 KiB) | write-ahead log (2 MiB) | database
-//!   format 3   header (4 KiB) | write-ahead log (2 MiB) | write-ahead log (2 MiB) | database
+//!   layout 1   database
+//!   layout 2   header (4 KiB) | write-ahead log (2 MiB) | database
+//!   layout 3   header (4 KiB) | write-ahead log (2 MiB) | write-ahead log (2 MiB) | database
 //! ```
 //!
-//! All parts are in one file, so that nobody can copy, move or mount one of them without the others. A new file has format 3,
-//! and a file keeps its layout. Only the database records [format 4](WITH_DURABLE_ROWS).
+//! All parts are in one file, so that nobody can copy, move or mount one of them without the others. Formats 1 to 3 have the
+//! layout with their number. Format 4, which only the database records, can have any layout. Only format 4 in layout 3 is written.
 
 use redb::StorageBackend as _;
 use starlings_replication::disk::{Kept, Refusal};
 
-/// A header is these bytes, the format as a little-endian `u32`, the mark of each write-ahead log, and zeros.
+/// A header is these bytes, the layout as a little-endian `u32`, the mark of each write-ahead log, and zeros.
 const MAGIC: &[u8; 16] = b"starlings tables";
 /// Each mark has a sector of its own.
 const MARK_OFFSETS: [usize; 2] = [512, 1024];
@@ -22,20 +22,13 @@ const HEADER_BYTES: usize = 4096;
 /// When fuzzing, it is so small that a few saves fill it.
 pub(super) const WAL_BYTES: usize = if cfg!(starlings_fuzz) { 512 } else { 2 << 20 };
 
-/// The format of a file of any layout once its durable actors use rows, so that release 0.1.4 refuses it.
-pub(super) const WITH_DURABLE_ROWS: u32 = 4;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
-    DatabaseOnly = 1,
-    WithLog = 2,
-    WithTwoLogs = 3,
-}
+/// The layout and the format that are written.
+const LAYOUT: u32 = 3;
+pub(super) const FORMAT: u32 = 4;
 
 /// The parts of an open file.
 #[derive(Debug)]
 pub(super) struct Layout {
-    pub(super) format: Format,
     pub(super) logs: Vec<WalParts>,
     pub(super) database: Kept,
 }
@@ -53,7 +46,7 @@ pub(super) fn unreadable(error: redb::BackendError) -> Refusal {
 
 /// Returns what precedes the database in a new file.
 pub(super) fn prefix() -> Vec<u8> {
-    let mut bytes = [&MAGIC[..], &(Format::WithTwoLogs as u32).to_le_bytes()].concat();
+    let mut bytes = [&MAGIC[..], &LAYOUT.to_le_bytes()].concat();
     for offset in MARK_OFFSETS {
         bytes.resize(offset, 0);
         bytes.extend(super::wal::Mark::default().to_bytes());
@@ -62,15 +55,13 @@ pub(super) fn prefix() -> Vec<u8> {
     bytes
 }
 
-pub(super) fn format_of(number: u32) -> Result<Format, Refusal> {
+/// Refuses a number that no format up to [`FORMAT`] has.
+pub(super) fn check_format(number: u32) -> Result<(), Refusal> {
     match number {
         0 => Err(Refusal::Damaged("the format is 0".into())),
-        1 => Ok(Format::DatabaseOnly),
-        2 => Ok(Format::WithLog),
-        3 => Ok(Format::WithTwoLogs),
-        WITH_DURABLE_ROWS => Err(Refusal::Damaged("the header has an unknown layout".into())),
+        1..=FORMAT => Ok(()),
         _ => Err(Refusal::Unfit(
-            format!("the file has format {number}, but this build reads only formats up to 4: use a newer release").into(),
+            format!("the file has format {number}, but this build reads only formats up to {FORMAT}: use a newer release").into(),
         )),
     }
 }
@@ -84,13 +75,14 @@ impl Layout {
             file.read(MAGIC.len() as u64, &mut number).map_err(unreadable)?;
         }
         if magic != *MAGIC {
-            return Ok(Self { format: Format::DatabaseOnly, logs: Vec::new(), database: file });
+            return Ok(Self { logs: Vec::new(), database: file });
         }
-        let format = format_of(u32::from_le_bytes(number))?;
-        let log_count = match format {
-            Format::DatabaseOnly => return Err(Refusal::Damaged("format 1 has no header".into())),
-            Format::WithLog => 1,
-            Format::WithTwoLogs => 2,
+        let number = u32::from_le_bytes(number);
+        check_format(number)?;
+        let log_count = match number {
+            2 => 1,
+            LAYOUT => 2,
+            _ => return Err(Refusal::Damaged("the header has an unknown layout".into())),
         };
         let after_logs = |count| file.skip((HEADER_BYTES + count * WAL_BYTES) as u64);
         let parts = |(index, mark_offset)| WalParts {
@@ -98,6 +90,6 @@ impl Layout {
             log: after_logs(index),
         };
         let logs = MARK_OFFSETS.into_iter().take(log_count).enumerate().map(parts).collect();
-        Ok(Self { format, logs, database: after_logs(log_count) })
+        Ok(Self { logs, database: after_logs(log_count) })
     }
 }

@@ -1,3 +1,4 @@
+mod conversion;
 mod faults;
 mod wal;
 
@@ -362,19 +363,4 @@ async fn the_writer_saves_during_a_deletion_and_finishes_it_unasked() {
     until(&|| !file.is_deleting()).await;
     assert!(discarded_lens(&file).is_empty());
     assert!(size(&file) < 4 * MIB, "{}", size(&file));
-}
-
-#[tokio::test]
-async fn a_raised_format_is_stored_by_the_next_save_and_stays() {
-    let folder = tempfile::tempdir().unwrap();
-    let rows = Rows::default();
-    let (mut file, _) = load(folder.path()).await;
-    save(&file, Some(&rows));
-    file.raise_format();
-
-    for _ in 0..2 {
-        save(&file, None);
-        file = reopen(file, &rows).await;
-        assert!(file.open.lock().as_ref().unwrap().has_durable_rows);
-    }
 }

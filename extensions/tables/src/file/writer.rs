@@ -12,7 +12,6 @@ use starlings_runtime::{
 use super::{DueSave, File};
 use crate::proto::State;
 use crate::service::Tables;
-use crate::table::catalog::has_durable_rows;
 
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
@@ -63,7 +62,6 @@ struct Writer {
     retry: Option<Timeout>,
     next_step: Option<Timeout>,
     is_checkpointing: bool,
-    has_raised_format: bool,
     /// What this instance has last told the machine about the disk.
     was_full: Option<bool>,
 }
@@ -80,7 +78,6 @@ impl Writer {
             retry: None,
             next_step: None,
             is_checkpointing: false,
-            has_raised_format: false,
             was_full: None,
         })
     }
@@ -125,19 +122,6 @@ impl Writer {
 
 impl Writer {
     fn save(&mut self, save: &DueSave, cx: &mut Cx<Self>) {
-        if !self.has_raised_format
-            && self
-                .tables
-                .shared()
-                .view
-                .load()
-                .as_deref()
-                .is_some_and(|view| has_durable_rows(&view.rows))
-        {
-            self.file.raise_format();
-            self.has_raised_format = true;
-        }
-
         let saved = self.file.save(save);
         let failure = saved.as_ref().err().map(ToString::to_string);
         let node = cx.node().name();

@@ -53,7 +53,7 @@ async fn kept(node: &Node) -> Option<String> {
     node.names().via::<Keeper>("keeper").call(|it| it.before()).await.unwrap()
 }
 
-/// Goal: a file of format 1 is read completely, with every kind of content, and remains writable.
+/// Goal: a file of format 1 is converted and read completely, with every kind of content, and remains writable.
 // promise: table.stored
 #[tokio::test(flavor = "multi_thread")]
 async fn format_1_is_read() {
@@ -76,6 +76,8 @@ async fn is_read(file: &[u8]) {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("c"), file).unwrap();
     let node = Node::builder("c@h").tables(stored(folder.path(), "c")).start().await.unwrap();
+    let converted = std::fs::read(folder.path().join("c")).unwrap();
+    assert!(converted.starts_with(b"starlings tables\x03\0\0\0"));
     let votes: Vec<_> = node.tables().voters().members.iter().map(|it| it.votes).collect();
     assert_eq!(votes, [true; 3]);
     until(DEADLINE, async || node.tables().reform().await.is_ok()).await.unwrap();

@@ -24,8 +24,17 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) async fn start(program: &Program, workloads: &[Workload]) -> Self {
+        Self::start_on(program, workloads, None).await
+    }
+
+    /// Each node begins with a copy of `file`, if there is one.
+    pub(super) async fn start_on(
+        program: &Program,
+        workloads: &[Workload],
+        file: Option<&[u8]>,
+    ) -> Self {
         let began = Instant::now();
-        let tellers = Tellers::start(program).await;
+        let tellers = Tellers::start(program, file).await;
         let clients = Clients::start(&tellers, workloads, seed());
         Self { tellers, clients, began }
     }

@@ -58,10 +58,16 @@ impl Program {
     pub(super) fn current() -> Self {
         Self { path: env!("CARGO_BIN_EXE_teller-node").into() }
     }
+
+    /// The node of the previous release, if `.ci/upgrade` has built it.
+    pub(super) fn previous() -> Option<Self> {
+        std::env::var_os("STARLINGS_PREVIOUS_NODE").map(|path| Self { path: path.into() })
+    }
 }
 
 impl Tellers {
-    pub(super) async fn start(program: &Program) -> Arc<Self> {
+    /// Each node begins with a copy of `file`, if there is one.
+    pub(super) async fn start(program: &Program, file: Option<&[u8]>) -> Arc<Self> {
         let mut listeners = Vec::new();
         for _ in ALL {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -79,6 +85,11 @@ impl Tellers {
         for (node, listener) in listeners.into_iter().enumerate() {
             tokio::spawn(Arc::clone(&tellers).drive_relay(node, listener));
         }
+        if let Some(file) = file {
+            for node in ALL {
+                std::fs::write(tellers.file(node), file).unwrap();
+            }
+        }
         tellers.start_again(&ALL).await;
         tellers
     }
@@ -91,7 +102,7 @@ impl Tellers {
             let program = self.programs.lock().unwrap()[node].clone();
             let mut child = Command::new(&program.path)
                 .arg(name)
-                .arg(self.folder.join(format!("{name}.tables")))
+                .arg(self.file(node))
                 .args([self.name((node + 1) % 3), &self.relays[node]])
                 // A release without labels ignores the variable, and must accept the labels of its peers.
                 .env("STARLINGS_LABELS", format!("zone=z{node}"))
@@ -124,6 +135,10 @@ impl Tellers {
         self.names.lock().unwrap()[node]
     }
 
+    pub(super) fn file(&self, node: usize) -> PathBuf {
+        self.folder.join(format!("{}.tables", self.name(node)))
+    }
+
     /// Sends SIGKILL to all of these nodes, and then waits until they have exited.
     pub(super) async fn kill(&self, nodes: &[usize]) {
         let mut children: Vec<_> = nodes.iter().map(|&node| self.take_child(node)).collect();
@@ -150,6 +165,13 @@ impl Tellers {
         self.shut_down(node).await;
         self.programs.lock().unwrap()[node] = program.clone();
         self.start_again(&[node]).await;
+    }
+
+    /// Kills all nodes, and starts them again with this program.
+    pub(super) async fn kill_and_replace_all(&self, program: &Program) {
+        self.kill(&ALL).await;
+        self.programs.lock().unwrap().fill(program.clone());
+        self.start_again(&ALL).await;
     }
 
     /// Waits until the first node knows a leader.

@@ -3,6 +3,7 @@
 //! `.ci/upgrade` builds the node of the previous release, and names it in `STARLINGS_PREVIOUS_NODE`. Without that
 //! variable the cluster starts on the current build, so only the change of the stored type is tested.
 
+use starlings::prelude::*;
 use starlings_processes::teller::{Answer, Ask, Census, TELLERS};
 
 use super::clients::Workload;
@@ -15,8 +16,7 @@ const IDLE_LEDGER: i64 = -1;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() {
     let current = Program::current();
-    let previous =
-        std::env::var_os("STARLINGS_PREVIOUS_NODE").map(|path| Program { path: path.into() });
+    let previous = Program::previous();
     let run = Run::start(previous.as_ref().unwrap_or(&current), &Workload::ALL).await;
     run.clients.progress(&ALL, &Workload::ALL).await;
     run.tellers.insist(0, |element| Ask::Enter { key: IDLE_LEDGER, element }).await;
@@ -43,6 +43,58 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
     if let Some(previous) = previous {
         println!("upgraded from {}", previous.path.display());
     }
+}
+
+/// Method: the previous release keeps the layout of a file, so it fills empty files of layouts 1 and 2. All nodes are
+/// killed at once, so a conversion finds saves in the write-ahead log, and no node can copy lost rows from another.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_previous_release_opens_converted_files() {
+    let current = Program::current();
+    let previous = Program::previous();
+    let workloads = [Workload::Transactions, Workload::Reads];
+    let layouts =
+        |run: &Run| ALL.map(|node| layout_of(&std::fs::read(run.tellers.file(node)).unwrap()));
+
+    for layout in [1, 2] {
+        let file = empty_file(layout).await;
+        let run =
+            Run::start_on(previous.as_ref().unwrap_or(&current), &workloads, Some(&file)).await;
+        run.clients.progress(&ALL, &workloads).await;
+        if previous.is_some() {
+            assert_eq!(layouts(&run), [layout; 3]);
+        }
+
+        run.tellers.kill_and_replace_all(&current).await;
+        assert_eq!(layouts(&run), [3; 3]);
+        run.clients.progress(&ALL, &workloads).await;
+        run.tellers.kill_and_replace_all(previous.as_ref().unwrap_or(&current)).await;
+        run.judge().await;
+    }
+}
+
+fn layout_of(file: &[u8]) -> u8 {
+    file.strip_prefix(b"starlings tables").map_or(1, |rest| rest[0])
+}
+
+/// Returns a tables file of layout 1 or 2 that has no save yet.
+async fn empty_file(layout: u8) -> Vec<u8> {
+    const HEADER_BYTES: usize = 4096;
+    const LOG_BYTES: usize = 2 << 20;
+
+    // A voter saves nothing until it has met the others.
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("tables");
+    let config = TablesConfig::voters(TELLERS).stored_in(&path);
+    Node::builder(TELLERS[2]).tables(config).start().await.unwrap().shutdown().await;
+    let mut file = std::fs::read(path).unwrap();
+
+    if layout == 1 {
+        return file.split_off(HEADER_BYTES + 2 * LOG_BYTES);
+    }
+    file[16] = 2;
+    file[1024..HEADER_BYTES].fill(0);
+    file.drain(HEADER_BYTES..HEADER_BYTES + LOG_BYTES);
+    file
 }
 
 /// Upgrades the followers first, so that an old node leads new ones. That node is then restarted once with its old
