@@ -19,11 +19,11 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::kept_keys::merge;
-use super::{Database, Purpose, records};
+use crate::database::{Database, Purpose, records};
 use crate::durable::copying::{copy_format, copy_rows, has_work, messages_in};
 use crate::error::TableError;
 use crate::kept_keys::decode;
+use crate::kept_keys::in_database::merge;
 use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;

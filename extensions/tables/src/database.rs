@@ -10,17 +10,15 @@
 //! | `peers` | the questions to other nodes about their stores |
 //! | `register` | the database's list of the nodes that work with it |
 //! | `reports` | the reports |
-//! | `copying` | the move from the tables |
-//! | `kept_keys` | the record of the kept keys |
+//! | `gate` | the wait for a database that may not exist yet |
 //! | `records` | the states that no actor owns |
 
-mod copying;
+mod gate;
 mod health;
-mod kept_keys;
 mod operation;
 mod owners;
 mod peers;
-mod records;
+pub(crate) mod records;
 mod register;
 mod reports;
 mod session;
@@ -30,16 +28,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::KeptStore;
 use starlings_runtime::{ChildSpec, Node};
 use tokio::time::Instant;
 
 use crate::lock::Holders;
-use crate::replica::creation::DatabaseGate;
 use crate::store::{Answer, DatabaseError, Store};
+pub use gate::DatabaseGate;
 use health::Health;
 pub(crate) use health::{Purpose, check_ready};
-use kept_keys::KeptInDatabase;
 pub(crate) use operation::Operation;
 use owners::Checks;
 pub(crate) use peers::{admit, look_for_stores, peer_with_data};
@@ -61,34 +57,30 @@ pub(crate) struct Database {
     pub(crate) is_used_for_states: AtomicBool,
 }
 
-/// Makes a starting node keep its saved state, locks and strong names in a store. Add the child to the supervisor of the node's
-/// own services.
-#[doc(hidden)]
-#[must_use]
-pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
-    let database = node.extension(|| Database {
-        store,
-        holders: Holders::default(),
-        session: Mutex::default(),
-        checks: Mutex::default(),
-        health: Mutex::default(),
-        register: Register::default(),
-        gate: node.find_extension(),
-        is_used_for_states: AtomicBool::new(false),
-    });
-    // This takes the place of the tables' record, which is installed later.
-    node.extension::<Arc<dyn KeptStore>>(|| {
-        Arc::new(KeptInDatabase { node: node.clone(), database, takes_states: Arc::default() })
-    });
-    reports::add(node);
-    crate::durable::report::add(node);
-    session::child()
-}
-
 impl Database {
+    /// Gives a starting node its database, and returns that with the child that keeps its session.
+    pub(crate) fn install(node: &Node, store: Arc<dyn Store>) -> (Arc<Self>, ChildSpec) {
+        let database = node.extension(|| Self {
+            store,
+            holders: Holders::default(),
+            session: Mutex::default(),
+            checks: Mutex::default(),
+            health: Mutex::default(),
+            register: Register::default(),
+            gate: node.find_extension(),
+            is_used_for_states: AtomicBool::new(false),
+        });
+        reports::add(node);
+        (database, session::child())
+    }
+
     /// Reads one state, to learn whether the database's settings and permissions allow saved state. This is not counted.
     pub(crate) async fn try_states(&self) -> Result<(), DatabaseError> {
         self.store.states(&records::page_of(&records::kept_kind(""), 1)).await.map(drop)
+    }
+
+    pub(crate) fn has_fault(&self) -> bool {
+        self.health.lock().fault().is_some()
     }
 
     /// Fails while the node must not touch the database.

@@ -2,6 +2,8 @@
 
 #![expect(clippy::disallowed_types, reason = "`KeptStore` has std's maps")]
 
+pub(crate) mod in_database;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
 use crate::proto::{NoQuorumCause, State, View};
+use crate::replica::effects::ViewListener;
 use crate::replica::log_position::LogPosition;
 use crate::service::Tables;
 use crate::table::catalog::KEPT;
@@ -75,9 +78,9 @@ impl KeptKeys {
     }
 }
 
-impl KeptSubscribers {
+impl ViewListener for KeptSubscribers {
     /// Reports how the replica's new rows differ from those before.
-    pub(crate) fn on_view(&self, node: &Node, before: Option<&View>, view: &View) {
+    fn on_view(&self, node: &Node, before: Option<&View>, view: &View) {
         match before {
             Some(before) if before.group == view.group => {
                 self.report(node, &before.rows, &view.rows);
@@ -92,7 +95,9 @@ impl KeptSubscribers {
             }
         }
     }
+}
 
+impl KeptSubscribers {
     fn report(&self, node: &Node, before: &Rows, after: &Rows) {
         if self.0.lock().is_empty() {
             return;
@@ -113,10 +118,11 @@ impl KeptSubscribers {
 
 impl KeptStore for KeptKeys {
     fn subscribe(&self, kind: &str, on_changed: OnKeptChanged) {
-        let shared = self.0.shared();
-        shared.kept.0.lock().insert(kind.to_owned(), on_changed);
-        if let Some(view) = shared.view.load_full() {
-            shared.kept.on_view(self.0.node(), None, &view);
+        let node = self.0.node();
+        let Some(subscribers) = node.find_extension::<KeptSubscribers>() else { return };
+        subscribers.0.lock().insert(kind.to_owned(), on_changed);
+        if let Some(view) = self.0.shared().view.load_full() {
+            subscribers.on_view(node, None, &view);
         }
     }
 

@@ -9,14 +9,18 @@
 //! All copies apply one log, which `proto` keeps by Raft. A transaction runs on a snapshot of this node's copy, and is
 //! applied if what it has read is still so. The log holds rows, and no code. Readers take no lock.
 //!
-//! | Topic | Modules |
-//! |---|---|
-//! | reads, writes, indexes and watches | `table`, `transaction`, `value` |
-//! | locks and strong names | `lock` |
-//! | actors that outlive their node | `state` (saved state), `durable`, `kept_keys` |
-//! | a database instead of the tables | `store` (the trait), `database` (a node's use of it) |
-//! | Raft | `proto` (state machine), `replica` (its effects and administration), `service`, `config` |
-//! | data on disk | `file`, `backup`, `temporary` |
+//! The crate has two layers. The tidy test checks that the database does not use the actors' persistence.
+//!
+//! | Layer | Topic | Modules |
+//! |---|---|---|
+//! | 0 database | reads, writes, indexes and watches | `table`, `transaction`, `value`, `error`, `retries` |
+//! | 0 database | Raft: the state machine, its effects, and the node's handle | `proto`, `replica`, `service`, `config` |
+//! | 0 database | data on disk | `file`, `backup`, `temporary`, `fuzzing` |
+//! | 0 database | locks and strong names | `lock` |
+//! | 0 database | an external database: the trait, and a node's use of it | `store`, `database` |
+//! | 1 persistence | actors that outlive their node | `state`, `durable`, `kept_keys` |
+//! | 1 persistence | the creation of a store, and the move to a database | `creation`, `copying` |
+//! | 1 persistence | what joins both layers | `lib`, `start`, `internal`, `testing` |
 
 #![cfg_attr(not(test), warn(clippy::disallowed_types))]
 
@@ -27,6 +31,8 @@ pub mod store;
 
 mod backup;
 mod config;
+mod copying;
+mod creation;
 mod database;
 mod error;
 #[cfg(feature = "durable")]
@@ -39,6 +45,7 @@ mod lock;
 mod replica;
 mod retries;
 mod service;
+mod start;
 mod state;
 mod table;
 mod temporary;
@@ -52,19 +59,20 @@ pub use backup::RemoteBackupError;
 pub use backup::{BackupSummary, verify_backup};
 pub use config::TablesConfig;
 #[doc(hidden)]
-pub use database::install_store;
+pub use database::DatabaseGate;
 pub use error::{Abort, PendingWrite, TableError};
 pub use lock::{HeldStrongNames, Lock, Locking, Token};
 pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{HaltReason, NoQuorumCause, ReformError, VotersError};
 #[doc(hidden)]
-pub use replica::creation::DatabaseGate;
-#[doc(hidden)]
 pub use replica::reform::RemoteReformError;
 pub use replica::voters::{Member, Voters};
 #[doc(hidden)]
 pub use service::NoTables;
-pub use service::{Tables, children};
+pub use service::Tables;
+pub use start::children;
+#[doc(hidden)]
+pub use start::install_store;
 #[doc(hidden)]
 pub use state::custody_child;
 pub use state::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};

@@ -1,6 +1,5 @@
 //! Connects the state machine in `proto` to its node: its effects, the backpressure on writes, and the operations on the Raft group.
 
-pub(crate) mod creation;
 pub(crate) mod effects;
 pub(crate) mod fair_queue;
 pub(crate) mod log_position;

@@ -1,4 +1,4 @@
-//! The tables of one node: how they start, and the two things that all else is made of, a write and a fresh read.
+//! The tables of one node: their handle, and the two things that all else is made of, a write and a fresh read.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -6,23 +6,19 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use starlings_replication::Driver;
-use starlings_runtime::service::{KeptStore, Phase};
-use starlings_runtime::{ChildSpec, Node, NodeId};
+use starlings_runtime::{Node, NodeId};
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
-use crate::config::TablesConfig;
 use crate::database::Database;
 use crate::error::{PendingWrite, TableError};
-use crate::kept_keys::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Change, Group, Outcome};
 use crate::proto::{
     Answer, Content, NoQuorumCause, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX,
 };
-use crate::replica::effects::{Reply, Shared, Writer};
-use crate::replica::successors::DeathListener;
+use crate::replica::effects::{Reply, Shared, ViewListener, Writer};
 use crate::replica::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
@@ -79,7 +75,7 @@ impl WeakTables {
 pub struct NoTables(pub &'static str);
 
 /// Where a node keeps its replica.
-enum Storage {
+pub(crate) enum Storage {
     /// The node has no tables.
     Nowhere,
     Memory,
@@ -98,45 +94,12 @@ pub(crate) enum Written {
     Conflict,
 }
 
-/// Opens the tables of a starting node, and returns the children that run them. Add these, in order, to the supervisor
-/// of the node's own services.
-///
-/// # Errors
-/// `BadList`, `NoTables` or `Storage`; nothing is left open.
-pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
-    let list = config.list()?;
-    node.on_phase(Phase::Peers, "tables", |node| {
-        Box::pin(crate::replica::shutdown::stay_for_peers(node))
-    });
-    let configured = |storage| {
-        let tables = Tables::new(node, list.clone(), storage);
-        node.follow(Arc::new(DeathListener(WeakTables(Arc::downgrade(&tables.0)))));
-        node.extension::<Arc<dyn KeptStore>>(|| Arc::new(KeptKeys(tables.clone())));
-        if config.forbids_bootstrap {
-            tables.driver().apply(|state, _, _| state.forbid_bootstrap());
-        }
-        if let Some(count) = config.replicas_max {
-            tables.driver().apply(|state, _, _| state.limit_replicas(count));
-        }
-        tables
-    };
-    #[cfg(feature = "durable")]
-    if let Some(path) = config.path.clone() {
-        let (file, saved) = crate::file::File::load(path, node, &list).await?;
-        let storage = Storage::File { file: Arc::clone(&file), saved: saved.map(Box::new) };
-        let tables = node.extension(|| configured(storage));
-        return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
-    }
-    config.check_in_memory()?;
-    Ok(vec![node.extension(|| configured(Storage::Memory)).child()])
-}
-
 impl Tables {
     /// The tables of a node. Without a configuration, every use of them fails.
     #[doc(hidden)]
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let absent = || Self::new(node, Vec::new(), Storage::Nowhere);
+        let absent = || Self::new(node, Vec::new(), Storage::Nowhere, None);
         // A node that has shut down would keep them, and they the node.
         let kept =
             if node.is_leaving() { node.find_extension() } else { Some(node.extension(absent)) };
@@ -173,7 +136,12 @@ impl Tables {
             .is_none_or(|tables| !tables.driver().read(State::lacks_quorum))
     }
 
-    fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
+    pub(crate) fn new(
+        node: &Node,
+        list: Vec<NodeId>,
+        storage: Storage,
+        listener: Option<Arc<dyn ViewListener>>,
+    ) -> Self {
         let is_configured = !matches!(storage, Storage::Nowhere);
         let (shared, file) = match storage {
             Storage::Nowhere | Storage::Memory => (Shared::default(), None),
@@ -195,7 +163,7 @@ impl Tables {
             state.trust_sole_voter();
         }
         let is_standalone = state.is_standalone();
-        let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
+        let driver = Driver::new(node, TABLES.to_owned(), 1, state, Shared { listener, ..shared });
         Self(Arc::new(Inner {
             driver,
             is_configured,
@@ -204,13 +172,8 @@ impl Tables {
         }))
     }
 
-    fn child(&self) -> ChildSpec {
-        let tables = self.clone();
-        Driver::child("tables", move |node| {
-            crate::replica::voters::add_reports(node);
-            crate::durable::report::add(node);
-            Arc::clone(tables.driver())
-        })
+    pub(crate) fn downgrade(&self) -> WeakTables {
+        WeakTables(Arc::downgrade(&self.0))
     }
 
     pub(crate) fn driver(&self) -> &Arc<Driver<State, Shared>> {

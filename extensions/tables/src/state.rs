@@ -20,6 +20,7 @@
 //! | `fence` | what reminders need of an instance |
 //! | `fields` | the fields that other builds have stored |
 //! | `states` | access from outside the actors |
+//! | `rewriting` | the conversion of positional states |
 
 mod abandoned;
 mod actor_tx;
@@ -35,6 +36,7 @@ pub(crate) mod instance;
 mod output_gate;
 mod persisting;
 pub(crate) mod record;
+mod rewriting;
 mod states;
 mod takeover;
 pub(crate) mod write_queue;

@@ -1,6 +1,6 @@
 //! Encodes and decodes the program's values for rows and saved states, with the errors of this crate.
 
-mod rewrite;
+pub(crate) mod rewrite;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

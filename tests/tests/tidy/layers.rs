@@ -1,16 +1,18 @@
-//! A module of the runtime uses only its own layer and those below it, as its `lib.rs` lists them.
+//! A module of the runtime or of the tables uses only its own layer and those below it, as the crate's `lib.rs` lists them.
 
 use std::collections::BTreeMap;
 
 use super::{code_lines, report, sources};
 
-const FOLDER: &str = "runtime/src/";
-
 /// `Via::cast` redirects a pid to a router. A trait object would make every `Pid` a word larger.
 const EXCEPTION: (&str, &str) = ("pid.rs", "use crate::routing::router::Router;");
 
-/// The kernel's types to which other layers add methods. A call of such a method needs no import.
-const EXTENDED: [&str; 4] = ["impl Node ", "impl Peer ", "impl Core ", "impl<A: Actor> Cx<A> "];
+/// The types to which higher layers add methods. A call of such a method needs no import.
+struct Extended {
+    /// The layer that defines the types. Those below it have none of them.
+    layer: u32,
+    impl_heads: &'static [&'static str],
+}
 
 struct File<'a> {
     path: &'a str,
@@ -20,12 +22,23 @@ struct File<'a> {
 
 #[test]
 fn the_runtime_uses_no_higher_layer() {
-    let sources = sources(&[FOLDER]);
-    let layers = read_layers(sources.get(&format!("{FOLDER}lib.rs")).unwrap());
+    let impl_heads = &["impl Node ", "impl Peer ", "impl Core ", "impl<A: Actor> Cx<A> "];
+    check_layers("runtime/src/", &Extended { layer: 2, impl_heads });
+}
+
+#[test]
+fn the_raft_database_does_not_use_the_persistence_of_actors() {
+    let impl_heads = &["impl Tables ", "impl Database ", "impl Tx<'_> "];
+    check_layers("extensions/tables/src/", &Extended { layer: 0, impl_heads });
+}
+
+fn check_layers(folder: &str, extended: &Extended) {
+    let sources = sources(&[folder]);
+    let layers = read_layers(sources.get(&format!("{folder}lib.rs")).unwrap());
 
     let mut files = Vec::new();
     for (path, text) in &sources {
-        let path = path.strip_prefix(FOLDER).unwrap();
+        let path = path.strip_prefix(folder).unwrap();
         if path.ends_with(".rs") && !path.contains("tests") {
             let Some(&layer) = layers.get(first_word(path)) else {
                 panic!("{path}: give its module a layer in lib.rs");
@@ -33,7 +46,7 @@ fn the_runtime_uses_no_higher_layer() {
             files.push(File { path, layer, code: text.split("\nmod tests {").next().unwrap() });
         }
     }
-    let methods = layers_of_methods(&files);
+    let methods = layers_of_methods(&files, extended);
 
     let mut complaints = Vec::new();
     for File { path, layer, code } in files {
@@ -45,7 +58,7 @@ fn the_runtime_uses_no_higher_layer() {
                 .filter_map(|name| methods.get_key_value(name))
                 .filter(|(name, _)| line.contains(&format!(".{name}(")));
             for (name, _) in imported.chain(called).filter(|(_, other)| **other > layer) {
-                complaints.push(format!("{FOLDER}{path}:{number}: `{name}` is in a higher layer"));
+                complaints.push(format!("{folder}{path}:{number}: `{name}` is in a higher layer"));
             }
         }
     }
@@ -62,11 +75,11 @@ fn read_layers(crate_root: &str) -> BTreeMap<&str, u32> {
     layers
 }
 
-/// For each method of an [`EXTENDED`] type, returns the lowest layer that has any function of that name.
-fn layers_of_methods<'a>(files: &[File<'a>]) -> BTreeMap<&'a str, u32> {
+/// For each method of an [`Extended`] type, returns the lowest layer that has any function of that name.
+fn layers_of_methods<'a>(files: &[File<'a>], extended: &Extended) -> BTreeMap<&'a str, u32> {
     let mut methods = BTreeMap::new();
     for file in files {
-        for rest in EXTENDED.iter().flat_map(|head| file.code.split(head).skip(1)) {
+        for rest in extended.impl_heads.iter().flat_map(|head| file.code.split(head).skip(1)) {
             let block = rest.split("\n}").next().unwrap();
             methods.extend(words_after("fn ", block).map(|name| (name, file.layer)));
         }
@@ -77,8 +90,7 @@ fn layers_of_methods<'a>(files: &[File<'a>]) -> BTreeMap<&'a str, u32> {
             methods.entry(name).and_modify(|layer| *layer = file.layer.min(*layer));
         }
     }
-    // The layers below the kernel have none of these types.
-    methods.retain(|_, layer| *layer > 2);
+    methods.retain(|_, layer| *layer > extended.layer);
     methods
 }
 

@@ -23,16 +23,16 @@ const CONCURRENT_MAX: usize = 16;
 const CONFLICTS_MAX: u32 = 12;
 
 /// The kind whose states are the records of the kept keys of a keyed actor type. No such type has a slash in its name.
-pub(super) fn kept_kind(kind: &str) -> Arc<str> {
+pub(crate) fn kept_kind(kind: &str) -> Arc<str> {
     format!("starlings/kept/{kind}").into()
 }
 
-pub(super) fn page_of(kind: &str, count: usize) -> StateRange {
+pub(crate) fn page_of(kind: &str, count: usize) -> StateRange {
     StateRange { kind: kind.into(), from: String::new(), to: None, count }
 }
 
 /// Passes the states of a kind to `accept`, and returns the first key for which that returns `false`.
-pub(super) async fn scan(
+pub(crate) async fn scan(
     store: &dyn Store,
     kind: &str,
     mut accept: impl FnMut(&str, &StoredState) -> bool,
@@ -60,7 +60,7 @@ pub(crate) fn first_write(key: &StateKey, owner: u64, change: StateChange) -> St
 }
 
 /// Replaces a state by a function of it, atomically. `None` stands for no state.
-pub(super) fn update<'a>(
+pub(crate) fn update<'a>(
     store: &'a dyn Store,
     node: &'a Node,
     key: StateKey,
@@ -91,7 +91,7 @@ pub(super) fn update<'a>(
 }
 
 /// Runs an update for each item, several at once, until one fails.
-pub(super) async fn run_all<'a, K: Ord, V>(
+pub(crate) async fn run_all<'a, K: Ord, V>(
     mut items: OrdMap<K, V>,
     update: impl Fn((K, V)) -> Answer<'a, ()>,
 ) -> Result<(), DatabaseError> {

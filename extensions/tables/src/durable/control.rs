@@ -15,7 +15,7 @@ use super::stored::decode;
 use super::upkeep::Upkeep;
 use super::wire::{Request, Response, encode};
 use super::{DurableError, Undelivered};
-use crate::replica::creation::{Created, Part};
+use crate::creation::{Created, Part};
 use crate::service::Tables;
 use crate::store::DurableFormat;
 

@@ -9,11 +9,8 @@ use serde_bytes::Bytes;
 use starlings_runtime::service::{Form, NAMED_FORM};
 
 use super::wire::encode;
+use crate::proto::row::{NAMED_WITH_LEDGER, POSITIONAL_WITH_LEDGER};
 use crate::transaction::Encoded;
-
-/// The forms of a value with a ledger: one for a state that is stored by position, and one for a state with names or no state.
-const POSITIONAL_WITH_LEDGER: Form = 2;
-const NAMED_WITH_LEDGER: Form = 3;
 
 pub(crate) struct Parts<'a> {
     pub(crate) state: Option<(&'a [u8], Form)>,
@@ -22,10 +19,6 @@ pub(crate) struct Parts<'a> {
 
 pub(crate) const fn has_ledger(form: Form) -> bool {
     matches!(form, POSITIONAL_WITH_LEDGER | NAMED_WITH_LEDGER)
-}
-
-pub(crate) const fn has_names(form: Form) -> bool {
-    matches!(form, NAMED_FORM | NAMED_WITH_LEDGER)
 }
 
 /// A value that is damaged counts as a state, which no type can read.

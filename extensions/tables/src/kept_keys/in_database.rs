@@ -18,9 +18,9 @@ use starlings_runtime::service::{KeptChange, KeptMark, KeptRecords, KeptStore, O
 use starlings_runtime::{AnyPid, BoxFuture, Node};
 use tokio::sync::OnceCell;
 
-use super::records::{self, kept_kind};
-use super::{Database, Purpose};
-use crate::kept_keys::{KeptKeys, decode, encode};
+use super::{KeptKeys, decode, encode};
+use crate::database::records::{self, kept_kind};
+use crate::database::{Database, Purpose};
 use crate::service::Tables;
 use crate::store::{Answer, DatabaseError, StateKey, Store, StoredState};
 
@@ -28,10 +28,10 @@ use crate::store::{Answer, DatabaseError, StateKey, Store, StoredState};
 const MARK: &[u8] = b"d";
 
 #[derive(Clone)]
-pub(super) struct KeptInDatabase {
-    pub(super) node: Node,
-    pub(super) database: Arc<Database>,
-    pub(super) takes_states: Arc<OnceCell<bool>>,
+pub(crate) struct KeptInDatabase {
+    pub(crate) node: Node,
+    pub(crate) database: Arc<Database>,
+    pub(crate) takes_states: Arc<OnceCell<bool>>,
 }
 
 impl KeptInDatabase {
@@ -83,7 +83,7 @@ impl KeptInDatabase {
     }
 }
 
-pub(super) fn merge<'a>(
+pub(crate) fn merge<'a>(
     store: &'a dyn Store,
     node: &'a Node,
     key: StateKey,
@@ -136,7 +136,7 @@ impl KeptStore for KeptInDatabase {
         if !self.is_database() {
             return self.in_tables().is_some_and(|it| it.is_writable());
         }
-        let has_fault = self.database.health.lock().fault().is_some();
+        let has_fault = self.database.has_fault();
         !has_fault && self.in_tables().is_none_or(|it| it.has_rows() || it.is_writable())
     }
 

@@ -9,13 +9,21 @@
 use std::fmt;
 
 use smallvec::SmallVec;
-use starlings_runtime::service::Form;
+use starlings_runtime::service::{Form, NAMED_FORM};
 use triomphe::ThinArc;
 
 use super::tree::Item;
 
 /// Where the key begins.
 const KEY_AT: usize = 19;
+
+/// The forms of a durable actor's value with a ledger: one for a state that is stored by position, and one for a state with names or no state.
+pub(crate) const POSITIONAL_WITH_LEDGER: Form = 2;
+pub(crate) const NAMED_WITH_LEDGER: Form = 3;
+
+pub(crate) const fn has_names(form: Form) -> bool {
+    matches!(form, NAMED_FORM | NAMED_WITH_LEDGER)
+}
 
 /// What a row goes with: a session, and the request in it that wrote the row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use super::keys::{Span, after};
 use super::row::Row;
+use super::row::has_names;
 use super::spare::Spares;
 use super::tree::{Item, Tree};
 use super::wire::Read;
-use crate::durable::record::has_names;
 
 /// A table without rows, which counts as changed whenever a table is dropped. It stands in for the tables that no longer exist.
 const DROPPED: &str = "starlings.dropped";

@@ -17,7 +17,6 @@ use starlings_runtime::service::{Lasting, Problem, Topic};
 use starlings_runtime::{Node, NodeId, NodeInstance, report_error};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::kept_keys::KeptSubscribers;
 use crate::lock::Holders;
 use crate::lock::waiters::Waiters;
 use crate::proto::{Answer, Event, State, View};
@@ -44,6 +43,11 @@ pub(crate) struct Writer {
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
+/// Lets the layer above follow the rows. It is called under the lock of the state machine.
+pub(crate) trait ViewListener: std::fmt::Debug + Send + Sync {
+    fn on_view(&self, node: &Node, before: Option<&View>, view: &View);
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     /// The latest view. It is `None` until the replica first catches up, and after the node halts or loses its replica.
@@ -55,7 +59,7 @@ pub(crate) struct Shared {
     /// machine gave to its read.
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,
     pub(crate) watches: Watches,
-    pub(crate) kept: KeptSubscribers,
+    pub(crate) listener: Option<Arc<dyn ViewListener>>,
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
     pub(crate) serving: Serving,
@@ -169,7 +173,9 @@ impl Shared {
     pub(crate) fn publish(&self, node: &Node, view: View) {
         let view = Arc::new(view);
         let before = self.watches.publish(node, &self.view, &view);
-        self.kept.on_view(node, before.as_deref(), &view);
+        if let Some(listener) = &self.listener {
+            listener.on_view(node, before.as_deref(), &view);
+        }
 
         match before {
             Some(before) => {

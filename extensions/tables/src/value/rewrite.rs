@@ -1,19 +1,15 @@
-//! Converts rows and saved states that are stored by position to the named encoding, so that their type can change.
+//! Converts rows that are stored by position to the named encoding, so that their type can change.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::ReadBack;
 
-use crate::durable::record::{Parts, has_names, join, split};
 use crate::error::TableError;
-use crate::proto::keys::{Span, TableKey, after, bytes_of};
-use crate::proto::row::Row;
+use crate::proto::keys::{Span, TableKey, after};
+use crate::proto::row::{Row, has_names};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
-use crate::table::catalog::STATES;
-use crate::table::{Table, TableStats};
+use crate::table::Table;
 use crate::transaction::{Encoded, Strategy, Tx};
-use crate::value::state_text;
 
 /// Most rows that one transaction converts. A concurrent write to any of them makes it run again.
 const BATCH_ROWS_MAX: usize = 128;
@@ -32,7 +28,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// how many it has converted.
     ///
     /// Call it once no node has `positional_values`, while `V` is still the type that wrote the rows. When
-    /// [`TableStats::rows_without_names`] is 0, the next release can change `V`.
+    /// [`TableStats::rows_without_names`](crate::TableStats::rows_without_names) is 0, the next release can change `V`.
     ///
     /// It works in small transactions, so other writes continue and are never overwritten. Watches see each converted
     /// row as a change. A value is left unchanged if storing it with names would alter it, as with `Some(None)`, or
@@ -64,78 +60,15 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 }
 
-impl Tables {
-    /// Like [`Table::rewrite`], for the saved states of the keyed actors of one kind.
-    ///
-    /// `T` is the type that they pass to [`saved`](crate::SaveState::saved). Running actors keep the ownership of their
-    /// states, and no actor is started.
-    ///
-    /// This method, `rewrite_singleton_state` and `saved_state_stats` work only on states in the tables, not in a
-    /// database.
-    ///
-    /// # Errors
-    /// The same as [`Table::rewrite`].
-    pub async fn rewrite_keyed_states<T: Serialize + DeserializeOwned>(
-        &self,
-        kind: &str,
-    ) -> Result<usize, TableError> {
-        self.rewrite_states::<T>(bytes_of(kind)).await
-    }
-
-    /// Like [`Tables::rewrite_keyed_states`], for the saved state of the actor with this cluster name or strong name.
-    ///
-    /// # Errors
-    /// The same as [`Table::rewrite`].
-    pub async fn rewrite_singleton_state<T: Serialize + DeserializeOwned>(
-        &self,
-        name: &str,
-    ) -> Result<usize, TableError> {
-        self.rewrite_states::<T>(bytes_of(&("", name))).await
-    }
-
-    /// The number and size of the saved states of all actors, and how many of them are stored without names.
-    ///
-    /// # Errors
-    /// `NoQuorum` until this node's replica has been up to date once.
-    pub fn saved_state_stats(&self) -> Result<TableStats, TableError> {
-        Ok(TableStats::of(&self.view()?.rows, STATES))
-    }
-
-    /// Converts the saved states whose keys begin with these bytes.
-    async fn rewrite_states<T: Serialize + DeserializeOwned>(
-        &self,
-        prefix: Vec<u8>,
-    ) -> Result<usize, TableError> {
-        let rewrite = Rewrite {
-            tables: self,
-            table: STATES,
-            encode: &|row| {
-                let Parts { state, ledger } = split(row.value(), row.form());
-                let (bytes, form) = state.unwrap_or_default();
-                let state = self.node().read_kept::<T>(bytes, form).map_err(TableError::BadValue);
-                let encoded = state
-                    .and_then(|state| self.encode_value(&state, &[ReadBack::unchanged::<T>()]))
-                    .map(|state| join(Some(&state), ledger).unwrap_or(state));
-                encoded.map_err(|error| error.about(|| state_text(row.key())))
-            },
-            write: &|tx, key, value| {
-                tx.write(&STATES.into(), key, Some(value));
-                Ok(())
-            },
-        };
-        rewrite.run(Span::beginning_with(prefix)).await
-    }
-}
-
 type Write<'a> = dyn Fn(&mut Tx<'_>, Vec<u8>, Encoded) -> Result<(), TableError> + Sync + 'a;
 
 /// The conversion of one table.
-struct Rewrite<'a> {
-    tables: &'a Tables,
-    table: &'a str,
+pub(crate) struct Rewrite<'a> {
+    pub(crate) tables: &'a Tables,
+    pub(crate) table: &'a str,
     /// Decodes the value of a row, and encodes it again.
-    encode: &'a (dyn Fn(&Row) -> Result<Encoded, TableError> + Sync),
-    write: &'a Write<'a>,
+    pub(crate) encode: &'a (dyn Fn(&Row) -> Result<Encoded, TableError> + Sync),
+    pub(crate) write: &'a Write<'a>,
 }
 
 /// What one transaction has done.
@@ -149,7 +82,7 @@ struct Batch {
 }
 
 impl Rewrite<'_> {
-    async fn run(&self, mut span: Span) -> Result<usize, TableError> {
+    pub(crate) async fn run(&self, mut span: Span) -> Result<usize, TableError> {
         if !self.tables.node().has_named_values() {
             let why = "to rewrite stored values, the node must have `named_values()`, and not `positional_values()`";
             return Err(TableError::BadValue(why.to_owned()));

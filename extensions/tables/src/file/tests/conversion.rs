@@ -58,7 +58,7 @@ async fn old_file(layout: u8) -> Vec<u8> {
         header.copy_within(1024..1536, 512);
     }
     header[1024..].fill(0);
-    [&header, if uses_second_log { second_log } else { first_log }, database].concat()
+    [&header[..], if uses_second_log { second_log } else { first_log }, database].concat()
 }
 
 fn folder_with(image: &[u8]) -> tempfile::TempDir {
