@@ -36,28 +36,6 @@ const GAUGES: &str = "
 /// its function runs, and schemas without the fence ignore the setting, so one statement serves all of them.
 const PAST_FENCE: &str = "case when set_config('starlings.client', '6', true) <> '' then $1 end";
 
-/// The change that cancels the jobs within a range of keys.
-const CANCEL_RANGE: &str = "cancel range";
-
-/// The changes of jobs in `$8`. A schema before 6 lacks [`CANCEL_RANGE`], so it gets a cancellation for each key in the range that is
-/// stored, or that an earlier change of this write names.
-const WITH_RANGES_EXPANDED: &str = "
-    case when (select version from starlings.meta) >= 6 then $8 else array(
-        with changes as (select json::jsonb as change, number from unnest($8) with ordinality given (json, number))
-        select expanded.change::text from changes this, lateral (
-            select this.change where this.change->>'change' <> 'cancel range'
-            union all
-            select jsonb_build_object('change', 'cancel', 'queue', queue, 'key', encode(key, 'hex'))
-            from (
-                select queue, key from starlings.jobs where has_key
-                union all
-                select change->>'queue', decode(change->>'key', 'hex') from changes where number < this.number
-            ) keys
-            where this.change->>'change' = 'cancel range' and queue = this.change->>'queue'
-                and key >= decode(this.change->>'from', 'hex') and key < decode(this.change->>'to', 'hex')
-        ) expanded order by this.number
-    ) end";
-
 /// The [`Attachment`] for a change of a queue.
 pub(crate) struct JobChange {
     pub(crate) postgres: Postgres,
@@ -141,11 +119,9 @@ impl Store for Postgres {
                 parameters.extend(columns.parameters());
                 ("write_state_and_rows", ", $9, $10, $11")
             };
-            let may_have_range = job_changes.iter().any(|json| json.contains(CANCEL_RANGE));
-            let of_jobs = if may_have_range { WITH_RANGES_EXPANDED } else { "$8" };
             let text = |deadline: &str| {
                 format!(
-                    "select starlings.{function}({PAST_FENCE}, $2, $3, $4, $5, $6, $7, {of_jobs}{of_rows}, {deadline}) as owner, {DURABLY}"
+                    "select starlings.{function}({PAST_FENCE}, $2, $3, $4, $5, $6, $7, $8{of_rows}, {deadline}) as owner, {DURABLY}"
                 )
             };
 
@@ -366,7 +342,7 @@ pub(crate) fn prefix_cancellation(queue: &str, key_prefix: &[u8]) -> String {
     let from = HEXLOWER.encode(key_prefix);
     // A key consists of UTF-8 and short varints, so it never has four bytes of 255 in a row.
     let to = format!("{from}ffffffff");
-    json!({ "change": CANCEL_RANGE, "queue": queue, "from": from, "to": to }).to_string()
+    json!({ "change": "cancel range", "queue": queue, "from": from, "to": to }).to_string()
 }
 
 const fn number_of(space: LockSpace) -> i16 {

@@ -61,9 +61,6 @@
 //!
 //! A node delivers to a few hundred receivers at a time, so a large fan-out leaves room for callers and for other sends.
 //!
-//! A store of 0.1.4 has lower limits until it is [switched](crate::Tables::switch_durable_format). Each actor remembers 4,096 idempotency keys or
-//! 256 KiB, and keeps its messages in an outbox, which calls may fill to 256 KiB, and durable sends to 512 KiB.
-//!
 //! # Side effects
 //!
 //! Replies, events that are published to a topic, and tasks follow the commit. A crash can lose them, and any exit of the actor, such as
@@ -79,7 +76,6 @@ mod control;
 mod conversion;
 pub(crate) mod copying;
 mod discarding;
-mod embedded;
 mod expiry;
 mod failing;
 mod format;
@@ -91,6 +87,7 @@ mod ledger;
 mod listing;
 mod loading;
 mod local_calls;
+mod markers;
 mod marks;
 mod memos;
 mod queue;
@@ -211,7 +208,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
 
 /// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.
 ///
-/// The list lets an instance wake its receivers. In a store of 0.1.4, or if they have another store, keep a type in it until its messages are delivered.
+/// The list lets an instance wake its receivers. If they have another store, keep a type in it until its messages are delivered.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has not declared that it sends to `{B}`",
     note = "add `sends_to({B})` to the #[actor] attribute of `{Self}`"

@@ -198,6 +198,12 @@ pub enum TableError {
     /// says why, and what to do.
     #[error("this node's store does not hold the saved state: {}", Escaped(.0))]
     WrongStore(String),
+    /// This node cannot run durable actors, because the named node of 0.1.8 uses its store in the format
+    /// [`Embedded`](crate::store::DurableFormat::Embedded). The store is unchanged.
+    #[error(
+        "durable actors need a store with rows, but {0} runs release 0.1.8 and uses this one unswitched: take a backup and run `starlings attach {0} durable switch`, or stop all nodes of 0.1.8"
+    )]
+    NotSwitched(String),
     /// The node was given no tables, or no place for their rows. The text says what to set.
     #[error("this node has no tables: {}", Escaped(.0))]
     NoTables(String),
@@ -264,6 +270,7 @@ impl TableError {
             Self::OtherStore => "OtherStore",
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
+            Self::NotSwitched(_) => "NotSwitched",
             Self::NoTables(_) => "NoTables",
             Self::UntrackedRead => "UntrackedRead",
             Self::Voters(VotersError::NotConnected(_)) => "NotConnected",

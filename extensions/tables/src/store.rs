@@ -30,8 +30,8 @@ pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
 ///
 /// Keys may contain any character, including NUL. Numbers that identify an owner or a session are random, and use all 64 bits.
 ///
-/// The six methods from [`durable_format`](Store::durable_format) on keep the messages and idempotency keys of durable actors as rows.
-/// Implement all of them and [`StateWrite::rows`], or none. A row must never expire or be evicted.
+/// The six methods from [`durable_format`](Store::durable_format) on, and [`StateWrite::rows`], keep the messages and idempotency keys
+/// of durable actors as rows. A row must never expire or be evicted.
 #[doc(alias("database", "backend", "storage provider", "persistence plugin"))]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Names the database in reports and logs. The text must not contain a password.
@@ -107,17 +107,13 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
-    /// Returns the stored format. It is `Embedded` in a database that release 0.1.4 or an earlier one has created, until it is raised.
-    fn durable_format(&self) -> Answer<'_, DurableFormat> {
-        Box::pin(std::future::ready(Ok(DurableFormat::Embedded)))
-    }
+    /// Returns the stored format. Until it is raised, it is `Embedded` in a database that nodes have used without rows, and
+    /// `Undecided` in a new one.
+    fn durable_format(&self) -> Answer<'_, DurableFormat>;
 
     /// Durably sets the format, unless the stored one is later. From `Rows` on, the database must refuse the takeovers and writes of
     /// nodes of 0.1.4. The node uses the methods below only in that format.
-    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
-        let _ = format;
-        without_rows()
-    }
+    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()>;
 
     /// Returns the first `count` rows within up to 1,024 ranges, which are sorted and disjoint, from one snapshot. `count` is 1 to
     /// 1,024. The page should end early once it has 4 MiB.
@@ -126,33 +122,17 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         table: RowTable,
         ranges: &'a [RowRange],
         count: usize,
-    ) -> Answer<'a, RowPage> {
-        let _ = (table, ranges, count);
-        without_rows()
-    }
+    ) -> Answer<'a, RowPage>;
 
     /// Measures a range, which may have several hundred thousand rows. This need not be atomic.
-    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
-        let _ = (table, range);
-        without_rows()
-    }
+    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize>;
 
     /// Durably applies all of these changes or none, without an owner. None of them appends.
-    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
-        let _ = changes;
-        without_rows()
-    }
+    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()>;
 
     /// Returns each [kind](StateKey::kind) that has a state, in any order, and possibly others. This need not be atomic. The node
     /// asks in order to convert the records of the format `Embedded`.
-    fn kinds(&self) -> Answer<'_, Vec<String>> {
-        without_rows()
-    }
-}
-
-fn without_rows<'a, T: Send + 'a>() -> Answer<'a, T> {
-    let why = "the store cannot keep durable messages as rows: implement `Store::durable_format` and the methods after it";
-    Box::pin(std::future::ready(Err(DatabaseError::Misconfigured(why.to_owned()))))
+    fn kinds(&self) -> Answer<'_, Vec<String>>;
 }
 
 /// Why an operation on a [`Store`] has failed. Nothing was written, unless the error is `Unanswered`.

@@ -23,7 +23,7 @@ pub enum DurableError {
     /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
-    /// In a store of 0.1.4, the actor remembers 4,096 idempotency keys or 256 KiB of replies, or its outbox is full. Nothing has changed.
+    /// The actor runs on a node of 0.1.8 whose store is not switched to rows, and has reached a limit of that format. Nothing has changed.
     #[error(
         "the actor has no room for another idempotency key, or its outbox is full: retry later, or lower `idempotency_secs`"
     )]

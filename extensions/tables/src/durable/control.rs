@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::service::DurableCheck;
 use starlings_runtime::{
     CallError, ChildSpec, Cx, Node, NodeId, REF_TIMEOUT_DEFAULT, RefError, Reply, actor, spec,
 };
 use tokio::sync::Semaphore;
 
+use super::format::check_tree;
 use super::ledger::Address;
 use super::receiver::is_lasting;
 use super::stored::decode;
@@ -35,7 +37,7 @@ pub enum Control {
     Discard(String),
     /// Asks whether the store has the format [`DurableFormat::Rows`].
     IsSwitched,
-    /// Calls [`Tables::switch_durable_format`].
+    /// Switches the store to rows.
     Switch,
     /// Calls [`Undelivered::force_discard`] on the message with this id.
     ForceDiscard(String),
@@ -97,14 +99,19 @@ impl Control {
                 message.force_discard().await
             }
             Self::IsSwitched => Ok(tables.durable_format().await? == DurableFormat::Rows),
-            Self::Switch => tables.switch_durable_format().await.map(|_converted| true),
+            Self::Switch => {
+                tables.durable_format().await?;
+                tables.switch_to_rows().await?;
+                Ok(true)
+            }
         }
     }
 }
 
 #[actor(name = "starlings.durable", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl Controller {
-    fn init() -> Self {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.node().extension(|| DurableCheck(|node| Box::pin(check_tree(node))));
         Self { permits: Arc::new(Semaphore::new(CONTROLS_MAX)) }
     }
 

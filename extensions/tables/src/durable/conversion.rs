@@ -1,12 +1,16 @@
-//! Turns the [ledgers](super::ledger) of release 0.1.4 into rows, without decoding any state.
+//! Turns the [ledgers](super::ledger) of the format `Embedded` into rows, without decoding any state.
 //!
 //! Invariant: each commit of the record's owner removes from the ledger exactly what it adds as rows. An instance converts its whole
 //! ledger before its first message, so its marks precede its reads, and its old messages precede its new ones.
+//!
+//! Each host converts the idle records of its keys, and each node with durable actors the outboxes of all other records. Both repeat
+//! that until a pass finds nothing, which a row then records. So another node, or the next start, finishes after a kill.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::HoldsKey;
+use starlings_runtime::report_error;
+use starlings_runtime::service::{HoldsKey, Problem};
 use tokio::time::sleep;
 
 use super::expiry::StoreClock;
@@ -27,7 +31,7 @@ use crate::service::Tables;
 use crate::state::in_database::InDatabase;
 use crate::state::in_tables::{InTables, row_key};
 use crate::state::record::Record;
-use crate::store::{RowChange, StateKey, StateRange, StoredState};
+use crate::store::{DurableFormat, RowChange, StateKey, StateRange, StoredState};
 use crate::table::catalog::STATES;
 use crate::transaction::{Encoded, Tx};
 
@@ -36,6 +40,9 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// With a kind, the key of the row which says that none of its records has a ledger.
 const CONVERTED: &str = "converted";
+
+/// Takes the place of the kind in the row which says that no record has an outbox. No kind contains a slash.
+const OUTBOXES: &str = "/outboxes";
 
 /// A record that has a ledger.
 pub(super) struct OldRecord {
@@ -131,6 +138,43 @@ impl Ledger {
 }
 
 impl Tables {
+    /// Switches a store of the format `Embedded`, and converts its outboxes, even those whose senders no node can start.
+    pub(super) async fn drive_switch(&self) {
+        let mut was_logged = false;
+        let mut report = |error: TableError| {
+            // An outage is reported elsewhere, and ends by itself.
+            if matches!(error, TableError::NotSwitched(_) | TableError::Database(_)) {
+                let problem = Problem::error("StoreUnusable", "durable actors", &error);
+                report_error!(self.node(), problem, is_logged: !was_logged,
+                    "the store of durable actors cannot be converted to rows; this is retried",
+                    node = %self.node().name(), %error);
+                was_logged = true;
+            }
+        };
+
+        while !self.has_rows() {
+            // A new store stays as it is until an actor starts.
+            if matches!(self.durable_format().await, Ok(DurableFormat::Embedded))
+                && let Err(error) = self.switch_to_rows().await
+            {
+                report(error);
+            }
+            if !self.has_rows() {
+                sleep(SWEEP_INTERVAL).await;
+            }
+        }
+
+        loop {
+            // A conversion replaces a running instance, so the hosts get the time to notice the switch and to finish their commits.
+            sleep(2 * SWEEP_INTERVAL).await;
+            match self.convert_outboxes().await {
+                Ok(true) => return,
+                Ok(false) => {}
+                Err(error) => report(error),
+            }
+        }
+    }
+
     /// Converts the records of a host's keys once the store is switched, until the whole kind has no ledger.
     pub(super) async fn drive_conversion(&self, kind: &str, holds: &HoldsKey, retention: Duration) {
         while !self.has_rows() {
@@ -138,7 +182,7 @@ impl Tables {
         }
 
         loop {
-            // This node's instances finish their commits meanwhile.
+            // Running instances finish their commits meanwhile.
             sleep(SWEEP_INTERVAL).await;
             if matches!(self.convert_kind(kind, holds, retention).await, Ok(true)) {
                 return;
@@ -171,28 +215,34 @@ impl Tables {
         Ok(is_done && self.change_rows(&[put(META, done, &())]).await?)
     }
 
-    /// Converts the outboxes of all kinds, and returns their number.
-    pub(super) async fn convert_outboxes(&self) -> Result<u64, TableError> {
-        let mut count = 0;
+    /// Returns whether no outbox was left to convert.
+    async fn convert_outboxes(&self) -> Result<bool, TableError> {
+        let done = bytes_of(&(CONVERTED, OUTBOXES));
+        if self.find_row(META, done.clone()).await?.is_some() {
+            return Ok(true);
+        }
+
+        let mut is_done = true;
         for kind in self.stored_kinds().await? {
             let mut range = all_of(&kind);
             while let Some(keys) =
                 self.next_old_records(&mut range, |ledger| !ledger.lines.is_empty()).await?
             {
+                is_done &= keys.is_empty();
                 for key in keys {
-                    count += u64::from(self.convert(&key, None).await?);
+                    self.convert(&key, None).await?;
                 }
             }
         }
-        Ok(count)
+        Ok(is_done && self.change_rows(&[put(META, done, &())]).await?)
     }
 
-    /// Takes a record over and converts it. Returns `false` if another owner has converted it, or has taken it to do so.
+    /// Takes a record over and converts it. It is no error if another owner has converted it, or has taken it to do so.
     pub(super) async fn convert(
         &self,
         key: &StateKey,
         retention: Option<Duration>,
-    ) -> Result<bool, TableError> {
+    ) -> Result<(), TableError> {
         let record: Box<dyn Record> = match self.database() {
             Some(database) => Box::new(InDatabase::new(self, database, key.clone())),
             None => {
@@ -211,10 +261,10 @@ impl Tables {
             if let Some(old) = old.filter(|_| has_value) {
                 old.convert(self, key, &*record, retention).await?;
             }
-            record.remove_if_empty().await.map(|()| has_value)
+            record.remove_if_empty().await
         };
         match conversion.await {
-            Err(TableError::Replaced) => Ok(false),
+            Err(TableError::Replaced) => Ok(()),
             outcome => outcome,
         }
     }

@@ -11,7 +11,7 @@ use crate::proto::View;
 use crate::proto::keys::{Span, bytes_of};
 use crate::proto::rows::Within;
 use crate::proto::tree::Item as _;
-use crate::store::{DatabaseError, DurableFormat, RowAction, RowChange, RowTable, Store};
+use crate::store::{DurableFormat, RowAction, RowChange, RowTable, Store};
 
 /// A request takes no further rows once it has this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
@@ -29,15 +29,7 @@ pub(crate) fn has_work(view: &View) -> bool {
 pub(crate) async fn copy_format(view: &View, store: &dyn Store) -> Result<bool, TableError> {
     let format = format_in(view);
     if store.durable_format().await? < format {
-        match store.raise_durable_format(format).await {
-            // A store without rows can still take the states.
-            Err(DatabaseError::Misconfigured(_))
-                if !has_work(view) && rows_in(view, MARKS).next().is_none() =>
-            {
-                return Ok(false);
-            }
-            outcome => outcome?,
-        }
+        store.raise_durable_format(format).await?;
     }
     Ok(format == DurableFormat::Rows)
 }

@@ -12,7 +12,6 @@ use tokio::sync::Semaphore;
 
 use super::DurableError;
 use super::control::cause;
-use super::embedded;
 use super::in_memory::{Receipt, Staged};
 use super::inbox::Delivery;
 use super::receiver::{address_of, is_lasting};
@@ -118,12 +117,9 @@ impl Instance {
         if !self.is_stored(number).await {
             return Ok(Response::NotBegun);
         }
-        let Some(value) = self.tables.find_row_if_switched(MESSAGES, key.clone()).await? else {
+        let Some(value) = self.tables.find_row(MESSAGES, key.clone()).await? else {
             return Ok(Response::Missing { host: self.tables.node().instance().clone() });
         };
-        if self.row_storage().is_none() {
-            return Ok(Response::NotBegun);
-        }
 
         // The exception is a converted message, which may have been applied before the switch.
         let mut response = Response::Done;
@@ -156,11 +152,7 @@ impl Instance {
         Origin { line, number }: Origin,
         stamp: u64,
     ) -> Result<Response, Response> {
-        let through = if self.row_storage().is_some() {
-            self.admit_line(line, stamp).await?
-        } else {
-            embedded::admit_line(self, line, stamp)?
-        };
+        let through = self.admit_line(line, stamp).await?;
         if number <= through {
             return Ok(Response::Applied { through });
         }

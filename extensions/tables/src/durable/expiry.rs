@@ -21,7 +21,7 @@ use crate::error::TableError;
 use crate::lock::suspension::suspended;
 use crate::proto::keys::{TableKey, after, bytes_of, key_of};
 use crate::service::Tables;
-use crate::store::{DurableFormat, RowRange, StateKey, StoredRow};
+use crate::store::{RowRange, StateKey, StoredRow};
 
 /// The name and the time follow this in the key, so that taking the row is a compare-and-swap. Of several rows, the last counts.
 const CLOCK: &str = "clock";
@@ -66,12 +66,8 @@ impl Tables {
         kind: &str,
         count: usize,
     ) -> Result<usize, DurableError> {
-        match self.durable_format().await? {
-            DurableFormat::Rows => {}
-            DurableFormat::Undecided => return Ok(0),
-            DurableFormat::Embedded => return Err(DurableError::Failed(
-                "the store has the format of 0.1.4, in which each actor keeps its own idempotency keys: switch it first with `durable switch` in the shell or `switch_durable_format`".to_owned(),
-            )),
+        if !self.check_for_rows().await? {
+            return Ok(0);
         }
 
         let mut deleted_count = 0;

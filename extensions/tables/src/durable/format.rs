@@ -1,20 +1,25 @@
-//! Which [`DurableFormat`] a store has, and the switch to rows.
+//! Which [`DurableFormat`] a store has, and the switch to rows. [`conversion`](super::conversion) then converts the records.
 //!
-//! Invariant: an instance reads the format after its takeover. So once an actor has used rows, all its later instances do.
+//! Invariant: an instance handles no message until the store has rows. An instance of 0.1.8 reads the format after its takeover, so
+//! once an actor has used rows, all its later instances do.
+//!
+//! The switch cannot be undone, and restarts the durable actors of 0.1.8, so it is left to the operator while such a node is connected.
+//! A node that is cut off goes unnoticed, but loses nothing: to that node, this is the operator's switch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use tokio::time::{sleep, timeout};
+use starlings_runtime::{ExitReason, Node};
+use tokio::time::timeout;
 
 use super::DurableError;
 use super::stored::{META, put};
-use super::sweep::SWEEP_INTERVAL;
 use crate::database::Purpose;
 use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
+use crate::state::custody::peer_with_same_store;
 use crate::store::DurableFormat;
 use crate::table::catalog::{DURABLE_META, HAS_ROWS, IS_NEW, LIVES, STATES, STAYS_EMBEDDED};
 use crate::table::fetch::{Direction, Wanted};
@@ -23,12 +28,15 @@ use crate::table::fetch::{Direction, Wanted};
 #[derive(Default)]
 struct Known {
     has_rows: AtomicBool,
-    has_advised: AtomicBool,
     deciding: tokio::sync::Mutex<()>,
 }
 
 impl Tables {
     /// Returns how this node's tables or database keep the messages and idempotency keys of durable actors.
+    ///
+    /// A node that runs durable actors switches its store to `Rows` for good, and converts the records in the background. While a
+    /// connected node of 0.1.8 uses the store as `Embedded`, a supervisor with a durable actor fails to start instead, with the
+    /// text of [`TableError::NotSwitched`].
     ///
     /// # Errors
     /// `NoQuorum` or `Database`.
@@ -39,53 +47,47 @@ impl Tables {
         self.read_format().await
     }
 
-    /// Switches a store of release 0.1.4 to [`DurableFormat::Rows`], for good. Call it on any node.
-    ///
-    /// Durable actors may be in use: each restarts once, as for a move. After 10 s, this moves the messages that are still in
-    /// outboxes, even if no node can start their senders, and returns the number of those senders. The hosts of each kind convert
-    /// the rest of its records in the background. Nodes of 0.1.4 that return cannot use the store.
-    ///
-    /// # Errors
-    /// After `Store`, the store may have been switched, so call this again.
-    /// A [`Store`](crate::store::Store) that has no rows always fails in that way.
-    #[doc(alias("migrate", "upgrade"))]
-    pub async fn switch_durable_format(&self) -> Result<u64, DurableError> {
-        if self.durable_format().await? != DurableFormat::Rows {
-            self.raise_to_rows().await?;
-        }
-
-        // A conversion replaces a running instance, so the hosts get the time to notice the switch and to finish their commits.
-        sleep(2 * SWEEP_INTERVAL).await;
-        Ok(self.convert_outboxes().await?)
-    }
-
     /// Whether this node has seen that the store has rows.
     pub(super) fn has_rows(&self) -> bool {
         self.known_format().has_rows.load(SeqCst)
     }
 
-    /// The same, after a look at the store.
-    pub(super) async fn check_for_rows(&self) -> bool {
-        self.has_rows() || matches!(self.durable_format().await, Ok(DurableFormat::Rows))
+    /// For an operator's request, which must not switch the store. Returns `false` if no durable actor has used the store.
+    pub(super) async fn check_for_rows(&self) -> Result<bool, DurableError> {
+        match self.durable_format().await? {
+            DurableFormat::Rows => Ok(true),
+            DurableFormat::Undecided => Ok(false),
+            DurableFormat::Embedded => Err(DurableError::Failed(
+                "the store has the format of 0.1.4: start a node that runs durable actors, or run `durable switch` in the shell".to_owned(),
+            )),
+        }
     }
 
-    /// Returns whether an instance that has just taken its record over must use rows. It decides the format of a new store.
-    pub(super) async fn must_use_rows(&self) -> Result<bool, TableError> {
-        let known = self.known_format();
-        if self.read_format().await? == DurableFormat::Undecided {
-            let _deciding =
-                timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
-            if self.read_format().await? == DurableFormat::Undecided {
-                self.raise_to_rows().await?;
-            }
+    /// Switches the store to rows, unless it has them. The caller must have written to the store, or read it with a quorum.
+    pub(super) async fn switch_to_rows(&self) -> Result<(), TableError> {
+        if self.read_format().await? == DurableFormat::Rows {
+            return Ok(());
         }
 
-        let has_rows = known.has_rows.load(SeqCst);
-        if !has_rows && !known.has_advised.swap(true, SeqCst) {
-            tracing::warn!(node = %self.node().name(),
-                "the store keeps durable messages and idempotency keys in the format of 0.1.4, which has low limits: if the store supports rows, run `durable switch` in the shell, or call `switch_durable_format`");
+        let known = self.known_format();
+        let _deciding =
+            timeout(WAIT_MAX, known.deciding.lock()).await.map_err(|_| self.store_trouble())?;
+        match self.read_format().await? {
+            DurableFormat::Rows => return Ok(()),
+            DurableFormat::Undecided => {}
+            DurableFormat::Embedded => {
+                self.check_no_earlier_user().await?;
+                tracing::info!(node = %self.node().name(), "switching the store of durable actors to rows");
+            }
         }
-        Ok(has_rows)
+        self.raise_to_rows().await
+    }
+
+    async fn check_no_earlier_user(&self) -> Result<(), TableError> {
+        match peer_with_same_store(self.node(), &self.node().earlier_peers()).await {
+            Some(peer) => Err(TableError::NotSwitched(peer.node.to_string())),
+            None => Ok(()),
+        }
     }
 
     /// Reads the format as of this node's latest write, or later.
@@ -121,6 +123,19 @@ impl Tables {
     fn known_format(&self) -> Arc<Known> {
         self.node().extension(Known::default)
     }
+}
+
+/// Refuses a tree with durable actors that this node could not start. If the store does not answer, the actors check it later.
+pub(super) async fn check_tree(node: Node) -> Result<(), ExitReason> {
+    if node.earlier_peers().is_empty() {
+        return Ok(());
+    }
+
+    let tables = Tables::of(&node);
+    if matches!(tables.durable_format().await, Ok(DurableFormat::Embedded)) {
+        tables.check_no_earlier_user().await.map_err(ExitReason::error)?;
+    }
+    Ok(())
 }
 
 pub(super) fn format_in(View { rows, .. }: &View) -> DurableFormat {

@@ -1,6 +1,6 @@
 //! What an instance of a durable actor keeps in memory, and how it is passed to the writer.
 //!
-//! Invariant: each write is the whole state and the whole ledger. The writer takes both under the instance's lock, under which a
+//! Invariant: each write is the whole state. The writer takes it under the instance's lock, under which a
 //! handler's changes are added as a whole, together with the jobs and rows of all those handlers.
 
 use std::sync::Arc;
@@ -12,14 +12,13 @@ use tokio::time::timeout;
 
 use super::Durable;
 use super::backlog::Backlogs;
-use super::embedded::Marker;
 use super::expiry::StoreClock;
 use super::idempotency::Requests;
 use super::inbox::Inbox;
-use super::ledger::{Address, Answer, Ledger};
+use super::ledger::{Address, Answer};
+use super::markers::Marker;
 use super::marks::RecentReleases;
 use super::receiver::Receiver;
-use super::record::join;
 use super::stored::millis;
 use super::sweep::SWEEP_INTERVAL;
 use super::wire::{LineId, Message, Ticket};
@@ -35,8 +34,6 @@ pub(super) const CHANGES_BYTES_MAX: usize = 512 << 10;
 /// The bookkeeping of one instance of a durable actor.
 #[derive(Default)]
 pub(crate) struct Book {
-    /// The outbox and the request IDs, if the store has the format of 0.1.4.
-    pub(super) ledger: Ledger,
     /// The state as of the latest commit, or `None` while the actor has its initial state and that is not stored.
     pub(super) committed_state: Option<Encoded>,
     /// The state that `init` has returned.
@@ -44,8 +41,6 @@ pub(crate) struct Book {
     /// The fields in `committed_state` that this build does not know.
     pub(super) unknown: Option<Box<UnknownFields>>,
     pub(super) releases: RecentReleases,
-    /// Whether the ledger has changes that are in no commit.
-    pub(super) is_dirty: bool,
     /// The bytes of the jobs and rows that were added since all commits were last stored.
     pub(super) changes_bytes: usize,
     pub(super) staged: Staged,
@@ -54,7 +49,7 @@ pub(crate) struct Book {
     pub(super) marker: Marker,
     /// The actor types to which this one sends.
     pub(super) receivers: &'static [Receiver],
-    /// Set if the instance uses rows. Its ledger is then empty.
+    /// Set before the first message.
     pub(super) row_storage: Option<Arc<RowStorage>>,
     pub(super) inbox: Inbox,
     /// The wake-ups that wait for the driver of the inbox, oldest first.
@@ -67,7 +62,7 @@ pub(crate) struct Book {
     pub(super) resume_count: u64,
 }
 
-/// What an instance needs if its store keeps messages and request IDs as rows.
+/// What an instance needs for the rows of its messages and request IDs.
 pub(super) struct RowStorage {
     /// The actor's own type.
     pub(super) receiver: Receiver,
@@ -137,14 +132,13 @@ impl Book {
 
     /// An upper bound on the bytes of the next write.
     pub(crate) fn bytes(&self) -> usize {
-        self.state_bytes() + self.ledger.sizes.all + self.changes_bytes
+        self.state_bytes() + self.changes_bytes
     }
 
     /// Encodes the value for a write, which stands for all commits so far.
     pub(crate) fn encode(&mut self) -> StateWrite {
-        let ledger = self.encode_ledger();
-        if let Some(value) = join(self.committed_state.as_ref(), &ledger) {
-            return StateWrite::Save(value);
+        if let Some(state) = &self.committed_state {
+            return StateWrite::Save(state.clone());
         }
 
         // The record keeps its owner until the instance exits. After a crash, the marker lets a host find and remove it.
@@ -188,8 +182,9 @@ impl Instance {
         node.read_kept(&bytes, encoding)
     }
 
-    pub(super) fn row_storage(&self) -> Option<Arc<RowStorage>> {
-        self.state.lock().book().row_storage.clone()
+    pub(super) fn row_storage(&self) -> Arc<RowStorage> {
+        let row_storage = self.state.lock().book().row_storage.clone();
+        row_storage.unwrap_or_else(|| unreachable!("`load` has set it"))
     }
 
     /// Lets the actor handle what a task has read for it. Returns `false` if the actor takes no more messages.
@@ -218,9 +213,8 @@ impl Instance {
         }
     }
 
-    /// Commits what is left and returns the waiting calls, before the instance exits.
+    /// Returns the waiting calls, before the instance exits.
     pub(crate) fn close_book(self: &Arc<Self>) {
-        self.commit_ledger();
         // The closure is dropped outside the lock.
         let _resume = self.state.lock().book().resume.take();
         self.return_calls();

@@ -1,4 +1,4 @@
-//! What a durable actor stores beside its state in the format `Embedded`: its outbox, how far it has applied the messages of others,
+//! What a durable actor has stored beside its state in the format `Embedded`: its outbox, how far it has applied the messages of others,
 //! and the replies to idempotent calls. Frozen: stores have it. [`conversion`](super::conversion) turns it into rows.
 
 use std::collections::VecDeque;
@@ -22,22 +22,10 @@ pub(super) struct Ledger {
     pub(super) floor: u64,
     /// The replies to idempotent calls, oldest first.
     pub(super) answers: VecDeque<Answer>,
-    /// The time by which answers age. See [`Ledger::age`].
+    /// The time by which answers age.
     pub(super) clock: u64,
     /// When that clock was last advanced.
     pub(super) aged_at: u64,
-    /// For how long an answer is kept.
-    #[serde(skip)]
-    pub(super) retention: u64,
-    #[serde(skip)]
-    pub(super) sizes: Sizes,
-}
-
-/// Upper bounds on the bytes of a ledger. Additions raise them, and only [`Ledger::measure`] lowers them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Sizes {
-    pub(super) outbox: usize,
-    pub(super) all: usize,
 }
 
 /// The messages for one receiver. Once they are all applied, the line is released and removed.
@@ -52,9 +40,6 @@ pub(super) struct Line {
     /// Whether the receiver is known to have a mark.
     pub(super) is_marked: bool,
     pub(super) error: Option<String>,
-    /// Whether this instance knows that no release was sent, so that the line may take messages although it is empty.
-    #[serde(skip)]
-    pub(super) is_reusable: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Lists, retries and discards the messages that wait. With rows, none of this needs their senders to run.
+//! Lists, retries and discards the messages that wait. None of this needs their senders to run.
 
 use std::time::Duration;
 
@@ -12,10 +12,9 @@ use super::stored::{
     Channel, MESSAGES, MessageRow, actor_text, beginning_with, by_channel, decode, millis, take,
 };
 use super::waking::Recipient;
-use super::{Durable, DurableError, embedded};
-use crate::error::TableError;
+use super::{Durable, DurableError};
 use crate::service::Tables;
-use crate::store::{DurableFormat, StoredRow};
+use crate::store::StoredRow;
 
 /// The first durable send that waits between one sender and one receiver. If it keeps failing (a poison message), it delays the
 /// later messages between those two, and no others.
@@ -29,24 +28,19 @@ pub struct Undelivered {
     pub from: String,
     /// The receiver, in the same form.
     pub to: String,
-    /// The method. In the format `Embedded`, it is empty if the sender only waits to tell the receiver that all messages have arrived.
+    /// The method.
     pub method: String,
     /// Why the latest attempt has failed, or that there was none within 10 s. Otherwise it is empty.
     pub error: String,
     /// How many messages of this sender wait for this receiver, including this one.
     pub waiting: usize,
-    /// How long ago it was sent, by the wall clocks of two nodes. It is zero in the format `Embedded`.
+    /// How long ago it was sent, by the wall clocks of two nodes.
     pub age: Duration,
-    /// How many attempts have failed. It is zero in the format `Embedded`.
+    /// How many attempts have failed.
     pub attempts: u32,
-    pub(super) node: Node,
-    pub(super) place: Place,
-}
-
-#[derive(Debug, Clone)]
-pub(super) enum Place {
-    Row { key: Vec<u8>, receivers: &'static [Receiver] },
-    Outbox(embedded::InOutbox),
+    node: Node,
+    key: Vec<u8>,
+    receivers: &'static [Receiver],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,7 +55,7 @@ impl Undelivered {
     /// has been handled or discarded.
     ///
     /// # Errors
-    /// `Store`, or in the format `Embedded`, `Call` if the sender cannot be reached.
+    /// `Store`.
     pub async fn retry(&self) -> Result<bool, DurableError> {
         self.repair(Repair::Retry).await
     }
@@ -74,8 +68,6 @@ impl Undelivered {
     /// If no connected node hosts the receiver, or it cannot start, the message is deleted directly. If an instance beyond a
     /// partition is slow to commit it, that instance exits as if it had been replaced: its uncommitted calls fail, and its
     /// uncommitted casts become [dead letters](Node::dead_letters) on its node. No other durable send is lost.
-    ///
-    /// In the format `Embedded`, an attempt may have succeeded unnoticed, or may still succeed, so check the receiver first.
     ///
     /// # Errors
     /// `DiscardUnconfirmed` if the receiver does not answer, as in a crash loop. Also if it does not run, and either has another
@@ -101,11 +93,8 @@ impl Undelivered {
     }
 
     async fn repair(&self, repair: Repair) -> Result<bool, DurableError> {
-        let (key, receivers) = match &self.place {
-            Place::Row { key, receivers } => (key, receivers),
-            Place::Outbox(place) => return place.repair(&self.node, repair != Repair::Retry).await,
-        };
-        let tables = Tables::of(&self.node);
+        let Self { node, key, receivers, .. } = self;
+        let tables = Tables::of(node);
         let Some(value) = tables.find_row(MESSAGES, key.clone()).await? else { return Ok(false) };
         let mut row = MessageRow::decode(&value).unwrap_or_default();
 
@@ -152,7 +141,8 @@ impl Undelivered {
             age,
             attempts: row.failure.map_or(0, |failure| failure.attempts),
             node: node.clone(),
-            place: Place::Row { key: stored.key.clone(), receivers },
+            key: stored.key.clone(),
+            receivers,
         }
     }
 }
@@ -166,7 +156,7 @@ pub trait Outboxes {
     /// senders, at the same cost.
     ///
     /// # Errors
-    /// `Store`.
+    /// Those of [`Tables::waiting_messages`].
     fn undelivered<A: Durable>(
         &self,
         name: &str,
@@ -180,17 +170,12 @@ impl Outboxes for Node {
         name: &str,
         count: usize,
     ) -> Result<Vec<Undelivered>, DurableError> {
-        let tables = Tables::of(self);
-        if tables.durable_format().await? != DurableFormat::Rows {
-            return Ok(embedded::undelivered(&tables, Receiver::of::<A>(), name, count).await?);
-        }
-
         let is_wanted = |message: &Undelivered| {
             let rest = message.from.strip_prefix(name);
             !message.error.is_empty()
                 && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        Ok(tables.list_messages(count, &is_wanted, A::RECEIVERS).await?)
+        Tables::of(self).list_messages(count, &is_wanted, A::RECEIVERS).await
     }
 }
 
@@ -208,13 +193,7 @@ impl Tables {
         count: usize,
         filter: impl Fn(&Undelivered) -> bool + Send + Sync,
     ) -> Result<Vec<Undelivered>, DurableError> {
-        match self.durable_format().await? {
-            DurableFormat::Rows => Ok(self.list_messages(count, &filter, &[]).await?),
-            DurableFormat::Undecided => Ok(Vec::new()),
-            DurableFormat::Embedded => Err(DurableError::Failed(
-                "the store has the format of 0.1.4: list messages with `undelivered`, or switch it for good with `durable switch` in the shell or `switch_durable_format`".to_owned(),
-            )),
-        }
+        self.list_messages(count, &filter, &[]).await
     }
 
     async fn list_messages(
@@ -222,7 +201,11 @@ impl Tables {
         count: usize,
         filter: &(dyn Fn(&Undelivered) -> bool + Sync),
         receivers: &'static [Receiver],
-    ) -> Result<Vec<Undelivered>, TableError> {
+    ) -> Result<Vec<Undelivered>, DurableError> {
+        if !self.check_for_rows().await? {
+            return Ok(Vec::new());
+        }
+
         let mut found = Vec::new();
         let mut rest = beginning_with(Vec::new());
         while found.len() < count && rest.from < rest.to {

@@ -1,4 +1,4 @@
-//! The start of a durable actor: the takeover of its record, and the choice of its protocol.
+//! The start of a durable actor: the takeover of its record, and its conversion if it has a ledger.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,18 +87,15 @@ impl Instance {
         retention: Duration,
     ) -> Result<(), TableError> {
         let node = self.tables.node();
-        if self.tables.must_use_rows().await? {
-            if let Some(old) = old {
-                self.convert(old, retention).await?;
-            }
-            let clock = StoreClock::of(&self.tables, &self.key).await?;
-            let backlogs = node.extension(Backlogs::default);
-            self.state.lock().book().row_storage =
-                Some(Arc::new(RowStorage { receiver, retention, clock, backlogs }));
-        } else {
-            self.start_embedded(old.map(|old| old.ledger).unwrap_or_default(), retention);
+        self.tables.switch_to_rows().await?;
+        if let Some(old) = old {
+            self.convert(old, retention).await?;
         }
 
+        let clock = StoreClock::of(&self.tables, &self.key).await?;
+        let backlogs = node.extension(Backlogs::default);
+        self.state.lock().book().row_storage =
+            Some(Arc::new(RowStorage { receiver, retention, clock, backlogs }));
         if self.key.kind.is_empty() {
             node.run(Arc::clone(self).drive_singleton());
         }

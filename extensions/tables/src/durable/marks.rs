@@ -1,4 +1,7 @@
-//! How an actor with rows receives messages from other stores: in *lines*, as in [release 0.1.4](super::embedded).
+//! How an actor receives messages from other stores. They arrive in numbered *lines*, and the actor stores a *mark* for each line.
+//!
+//! Once the sender has deleted its messages, it *releases* the line, which removes the mark and raises the actor's *floor*. Without a
+//! mark, a copy whose stamp is not above the floor is `Stale`. Marks that expired by time would repeat a message after a long outage.
 //!
 //! Invariant: once a message is applied, its receiver has either a mark that covers it, or a floor that is at least the stamp of every copy.
 
@@ -16,7 +19,7 @@ use crate::proto::keys::bytes_of;
 use crate::state::instance::Instance;
 
 /// The first floor. It is above all times, so it refuses the copies from before a switch, whose floors were not converted.
-pub(super) const FLOOR_MIN: u64 = 1 << 62;
+const FLOOR_MIN: u64 = 1 << 62;
 
 const RECENT_RELEASES_MAX: usize = 4096;
 

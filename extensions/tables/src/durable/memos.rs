@@ -7,6 +7,7 @@ use super::stored::REQUESTS;
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
 use crate::service::Tables;
+use crate::store::DurableFormat;
 
 /// Takes the place of the kind, which never contains a slash.
 const MEMO: &str = "/memo";
@@ -22,7 +23,11 @@ impl Tables {
         occurrence: &str,
         method: &str,
     ) -> Result<bool, TableError> {
+        if !self.has_rows() && self.durable_format().await? != DurableFormat::Rows {
+            return Ok(false);
+        }
+
         let key = bytes_of(&(MEMO, occurrence, method));
-        Ok(self.find_row_if_switched(REQUESTS, key).await?.is_some())
+        Ok(self.find_row(REQUESTS, key).await?.is_some())
     }
 }

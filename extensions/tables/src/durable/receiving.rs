@@ -48,14 +48,14 @@ struct Plan {
 }
 
 impl Instance {
-    /// How the node's queue wakes this actor. Returns `None` unless it uses rows.
-    pub(super) fn recipient(self: &Arc<Self>) -> Option<Recipient> {
-        let receiver = self.row_storage()?.receiver;
+    /// How the node's queue wakes this actor.
+    pub(super) fn recipient(self: &Arc<Self>) -> Recipient {
+        let receiver = self.row_storage().receiver;
         let mut recipient = Recipient::at(receiver, receiver.address_of(&self.key));
         if self.key.kind.is_empty() {
             recipient.via = Via::Instance(Arc::downgrade(self));
         }
-        Some(recipient)
+        recipient
     }
 
     /// The first messages of these channels were retried or discarded.
@@ -167,9 +167,7 @@ impl Instance {
     }
 
     fn pause_channel(self: &Arc<Self>, Paused { key, pause }: Paused) {
-        if let Some(to) = self.recipient() {
-            self.tables.pause_channel(&to, key, pause);
-        }
+        self.tables.pause_channel(&self.recipient(), key, pause);
     }
 
     /// Reads a page without a quorum. Does nothing if the local replica is behind `position`, if the commit of the last message
@@ -200,7 +198,8 @@ impl Instance {
         let channels = self.state.lock().book().inbox.take_unfinished();
 
         let is_singleton = self.key.kind.is_empty();
-        if !is_singleton && let Some(to) = self.recipient() {
+        if !is_singleton {
+            let to = self.recipient();
             self.tables.change_queue(|queue, _| {
                 for channel in channels {
                     queue.on_announced(&to, channel);
@@ -226,7 +225,7 @@ impl Instance {
         }
     }
 
-    /// Deletes the messages from outboxes of 0.1.4 that this actor had applied before they became rows. Returns whether there were any.
+    /// Deletes the messages from outboxes that this actor had applied before they became rows. Returns whether there were any.
     async fn drop_applied(&self, page: &RowPage) -> Result<bool, TableError> {
         let mut converted = Vec::new();
         for row in &page.rows {

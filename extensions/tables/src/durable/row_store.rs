@@ -13,9 +13,7 @@ use crate::proto::keys::{Span, after};
 use crate::proto::tree::Item as _;
 use crate::replica::log_position::LogPosition;
 use crate::service::Tables;
-use crate::store::{
-    DurableFormat, RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow,
-};
+use crate::store::{RowAction, RowChange, RowPage, RowRange, RowTable, RowsSize, StoredRow};
 use crate::table::catalog::DURABLE_META;
 use crate::table::fetch::{Direction, Wanted};
 use crate::transaction::Tx;
@@ -124,19 +122,6 @@ impl Tables {
         key: Vec<u8>,
     ) -> Result<Option<Bytes>, TableError> {
         Ok(self.read_rows(table, &[only(key)], 1).await?.rows.pop().map(|row| row.value))
-    }
-
-    /// The same, for a store of any format.
-    pub(super) async fn find_row_if_switched(
-        &self,
-        table: RowTable,
-        key: Vec<u8>,
-    ) -> Result<Option<Bytes>, TableError> {
-        if self.has_rows() || self.durable_format().await? == DurableFormat::Rows {
-            self.find_row(table, key).await
-        } else {
-            Ok(None)
-        }
     }
 
     /// An error counts as an empty range.

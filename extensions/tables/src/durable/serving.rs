@@ -17,7 +17,7 @@ use super::staging::decline_if;
 use super::stored::{MESSAGES, Origin};
 use super::turn::{abort_turn, end_turn};
 use super::wire::{Due, Message, ReminderCall, Request, Response, encode};
-use super::{Durable, embedded, local_calls, marks, receiving};
+use super::{Durable, local_calls, marks, receiving};
 use crate::service::Tables;
 
 /// Answers an encoded `Request`.
@@ -32,25 +32,23 @@ pub async fn serve<A: Durable>(
         return Ok(());
     };
     let instance = instance_of(cx);
-    let has_rows = instance.row_storage().is_some();
 
     let response = match request {
         Request::Call { request_id, message } => {
             let call = Call { request_id, message, due: None, reply };
-            return on_call(actor, cx, call).await;
+            return idempotency::on_call(&instance, actor, cx, call).await;
         }
 
         // Messages in the actor's inbox.
-        Request::Read { channels, position } if has_rows => {
+        Request::Read { channels, position } => {
             receiving::on_wake_up(&instance, actor, cx, channels, position, reply);
             return Ok(());
         }
-        Request::ReadRepaired { channels, position } if has_rows => {
+        Request::ReadRepaired { channels, position } => {
             instance.end_pauses(&channels);
             receiving::on_wake_up(&instance, actor, cx, channels, position, reply);
             return Ok(());
         }
-        Request::Read { .. } | Request::ReadRepaired { .. } => Response::Done,
         Request::Resume => resume(actor, cx).await?,
         Request::Discard { key } => Box::pin(instance.discard_row(key))
             .await
@@ -65,12 +63,12 @@ pub async fn serve<A: Durable>(
             }
             ReminderCall::Idempotent { request_id, message } => {
                 let call = Call { request_id, message, due: Some(due), reply };
-                return on_call(actor, cx, call).await;
+                return idempotency::on_call(&instance, actor, cx, call).await;
             }
             ReminderCall::Local => apply_local_reminder(actor, cx, &due),
         },
 
-        // Messages from a sender that has another store, or whose store has the format of 0.1.4.
+        // Messages from a sender that has another store.
         Request::Find { key } => Box::pin(find(&instance.tables, key)).await,
         Request::Relay { host, .. } | Request::Skip { host, .. }
             if host != *cx.node().instance() =>
@@ -87,19 +85,12 @@ pub async fn serve<A: Durable>(
         Request::Deliver { line, stamp, first, messages } => {
             deliver(actor, cx, Origin { line, number: first }, stamp, &messages).await
         }
-        Request::Release { line, stamp } if has_rows => {
+        Request::Release { line, stamp } => {
             Box::pin(instance.release_mark(line, stamp)).await.unwrap_or_else(|refusal| refusal)
         }
-        Request::Release { line, stamp } => {
-            embedded::release(&instance, line, stamp, reply);
-            return Ok(());
-        }
 
-        // The actor's own outbox, in the format of 0.1.4.
-        Request::Wake { marker } => embedded::wake(&instance, marker),
-        Request::Repair { line, number, discards } => {
-            embedded::repair(&instance, line, number, discards)
-        }
+        Request::Wake { marker } => instance.on_marker_found(marker),
+        Request::Repair { .. } => Response::Refused("the actor has no outbox".to_owned()),
     };
 
     respond(reply, &response);
@@ -110,24 +101,8 @@ pub(super) fn respond(reply: Reply<Bytes>, response: &Response) {
     reply.send(encode(response).into());
 }
 
-/// Handles a call with an idempotency key.
-async fn on_call<A: Durable>(
-    actor: &mut A,
-    cx: &mut Cx<A>,
-    call: Call,
-) -> starlings_runtime::Result<()> {
-    let instance = instance_of(cx);
-    if instance.row_storage().is_some() {
-        return idempotency::on_call(&instance, actor, cx, call).await;
-    }
-
-    let response = embedded::call(actor, cx, &call);
-    respond(call.reply, &response);
-    Ok(())
-}
-
 async fn find(tables: &Tables, key: Vec<u8>) -> Response {
-    match tables.find_row_if_switched(MESSAGES, key).await {
+    match tables.find_row(MESSAGES, key).await {
         Ok(None) => Response::Missing { host: tables.node().instance().clone() },
         Ok(Some(_)) | Err(_) => Response::Done,
     }
@@ -141,12 +116,9 @@ async fn deliver<A: Durable>(
     stamp: u64,
     messages: &[Message],
 ) -> Response {
-    let outcome = if instance_of(cx).row_storage().is_some() {
-        Box::pin(marks::deliver(actor, cx, first, stamp, messages)).await
-    } else {
-        embedded::deliver(actor, cx, (first.line, stamp), first.number, messages)
-    };
-    outcome.unwrap_or_else(|refusal| refusal)
+    Box::pin(marks::deliver(actor, cx, first, stamp, messages))
+        .await
+        .unwrap_or_else(|refusal| refusal)
 }
 
 /// Handles the queued calls, and the messages that were read.
@@ -305,10 +277,7 @@ fn run_turn<A: Durable>(
     };
     match ended {
         Ok(()) => Ok(reply),
-        Err(CallError::Overloaded) if instance_of(cx).row_storage().is_some() => {
-            Err(Response::BacklogFull)
-        }
-        Err(CallError::Overloaded) => Err(Response::Full),
+        Err(CallError::Overloaded) => Err(Response::BacklogFull),
         Err(CallError::BadMessage(why)) => Err(refused(method, &why)),
         Err(error) => Err(refused(method, &error)),
     }

@@ -28,7 +28,7 @@ pub(super) struct Update {
     /// The state, if it has changed.
     pub(super) encoded: Option<Encoded>,
     /// Whether the handler has called `clear_state`.
-    pub(super) clears_state: bool,
+    clears_state: bool,
     /// Whether the handler has sent a message or changed a job.
     has_sends_or_jobs: bool,
     /// The changes of jobs and reminders.
@@ -69,9 +69,6 @@ impl Instance {
     }
 
     /// Passes a turn to the writer, unless it has nothing to store.
-    ///
-    /// The store's format decides where messages and receipts go. With *embedded storage*, they are part of the record that holds
-    /// the actor's state. With *row storage*, they are separate rows.
     pub(super) fn submit_to_writer(
         self: &Arc<Self>,
         change: StateChange,
@@ -103,9 +100,7 @@ impl Instance {
         job_changes.extend(reminder_change);
         let update =
             Update { encoded, clears_state, has_sends_or_jobs, job_changes, changes_bytes };
-        let Some(row_storage) = self.row_storage() else {
-            return self.commit_embedded(update, sends, receipt);
-        };
+        let row_storage = self.row_storage();
 
         // Only calls from outside are refused. If stored messages waited for room, two full inboxes could block each other.
         if receipt.is_call() && !is_reminder {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use starlings_runtime::Node;
 use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{AskGate, HoldsKey};
+use starlings_runtime::service::HoldsKey;
 use tokio::time::sleep;
 
 use super::expiry::StoreClock;
@@ -16,7 +16,7 @@ use super::receiver::Receiver;
 use super::stored::{Channel, MESSAGES, beginning_with, inbox_of, millis};
 use super::upkeep::Upkeep;
 use super::waking::Recipient;
-use super::{Durable, embedded};
+use super::{Durable, markers};
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
 use crate::service::Tables;
@@ -128,7 +128,7 @@ async fn drive_host(
         sweep_kind(&tables, kind, holds, receiver),
         StoreClock::drive_kind(&tables, kind),
         tables.drive_conversion(kind, holds, retention),
-        embedded::wake_senders(&node, kind, holds, receiver),
+        markers::wake_senders(&node, kind, holds, receiver),
     );
 }
 
@@ -141,7 +141,7 @@ async fn sweep_kind(tables: &Tables, kind: &str, holds: &HoldsKey, receiver: Rec
     let mut sweeper = Sweeper::new(tables, Cause::Found);
     loop {
         sweeper.pause().await;
-        if tables.check_for_rows().await {
+        if tables.has_rows() {
             let _ = sweeper.sweep(beginning_with(bytes_of(kind)), &recipient_of).await;
         }
     }
@@ -150,11 +150,8 @@ async fn sweep_kind(tables: &Tables, kind: &str, holds: &HoldsKey, receiver: Rec
 impl Instance {
     /// Does for a singleton what a host does for its kind.
     pub(super) async fn drive_singleton(self: Arc<Self>) {
-        let expiry = async {
-            if let Some(row_storage) = self.row_storage() {
-                row_storage.clock.drive(&self.tables).await;
-            }
-        };
+        let row_storage = self.row_storage();
+        let expiry = row_storage.clock.drive(&self.tables);
         tokio::select! {
             biased;
             () = self.until(|state| state.has_exited) => {}
@@ -164,12 +161,9 @@ impl Instance {
 
     async fn sweep_singleton(self: &Arc<Self>) {
         let mut sweeper = Sweeper::new(&self.tables, Cause::Found);
+        let to = self.recipient();
         loop {
-            if let Some(to) = self.recipient() {
-                let _ = sweeper.sweep(inbox_of(&self.key), &|_| Some(to.clone())).await;
-            } else if self.tables.check_for_rows().await {
-                self.tables.node().notify(&self.pid, AskGate);
-            }
+            let _ = sweeper.sweep(inbox_of(&self.key), &|_| Some(to.clone())).await;
             sweeper.pause().await;
         }
     }

@@ -1,5 +1,5 @@
-//! What each node with durable actors does for the rows of kinds that have no host in its store: it relays their messages, and lets
-//! their request IDs expire.
+//! What each node with durable actors does for the rows of kinds that have no host in its store: it relays their messages, lets
+//! their request IDs expire, and converts their outboxes.
 
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl Upkeep {
         tokio::select! {
             biased;
             () = relaying => {}
-            () = drive_abandoned_clocks(&tables) => {}
+            _ = async { tokio::join!(biased; tables.drive_switch(), drive_abandoned_clocks(&tables)) } => {}
         }
     }
 

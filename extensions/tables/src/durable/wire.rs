@@ -29,7 +29,7 @@ pub(super) enum Request {
     Call { request_id: String, message: Message },
     /// Commit, and answer `Done` unless this is the instance's own marker.
     Wake { marker: u64 },
-    /// Retry or discard the message with this number, if it is the first of its line.
+    /// Retry or discard the message with this number, if it is the first of its line. Only a node of 0.1.8 sends this.
     Repair { line: LineId, number: u64, discards: bool },
     /// Keep this ticket until a handler changes its reminder.
     Watch(Ticket),
@@ -118,7 +118,7 @@ pub(super) enum Response {
     Stale {
         floor: u64,
     },
-    /// A limit of the ledger is reached at present.
+    /// A limit of the ledger is reached at present. Only a node of 0.1.8 answers this.
     Full,
     /// Nothing was done, for this reason.
     Refused(String),

@@ -52,6 +52,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::Overflow(text)
         | TableError::Database(text)
         | TableError::WrongStore(text)
+        | TableError::NotSwitched(text)
         | TableError::NoTables(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
@@ -142,6 +143,7 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("Database", &[why, ..]) => TableError::Database(why.into()),
         ("OtherStore", _) => TableError::OtherStore,
         ("WrongStore", &[why, ..]) => TableError::WrongStore(why.into()),
+        ("NotSwitched", &[node, ..]) => TableError::NotSwitched(node.into()),
         ("NoTables", &[why, ..]) => TableError::NoTables(why.into()),
         ("UntrackedRead", _) => TableError::UntrackedRead,
         ("Closed", _) => TableError::Closed,

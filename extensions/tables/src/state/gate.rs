@@ -40,9 +40,6 @@ impl Gate for Instance {
         if let Some(error) = self.custody_error() {
             return Admission::Exit(no_store(&error));
         }
-        if self.is_outdated() {
-            return Admission::Exit(no_store(&"the store was switched to rows"));
-        }
 
         let mut state = self.state.lock();
         (state.cast, state.outage) = (None, None);

@@ -6,7 +6,6 @@ use starlings_runtime::service::encode_kept;
 
 use super::input_gate::Owner;
 use super::record::{Answer, Body, Decode, Record};
-use crate::durable::record::has_ledger;
 use crate::error::{PendingWrite, TableError};
 use crate::proto::keys::bytes_of;
 use crate::proto::row::Row;
@@ -125,12 +124,6 @@ impl Record for InTables {
     }
 
     fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>) {
-        // A removal from outside must see a new ledger, and depends only on the owner row.
-        if state.is_some_and(|(_, form)| has_ledger(*form))
-            && tx.peek(STATES, &self.key).is_none_or(|row| !has_ledger(row.form()))
-        {
-            tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
-        }
         tx.write(&STATES.into(), self.key.clone(), state.cloned());
     }
 

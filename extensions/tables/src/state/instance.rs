@@ -52,7 +52,7 @@ pub(crate) struct Instance {
 pub(crate) struct Traits {
     /// Whether every reply of the actor passes through the output gate.
     pub(super) holds_all_replies: bool,
-    pub(crate) will_be_restarted: bool,
+    pub(super) will_be_restarted: bool,
     pub(crate) is_durable: bool,
     /// Whether its node is one of the hosts among which it moves.
     is_on_a_host: bool,
@@ -174,7 +174,7 @@ impl Instance {
         cx.gate().ok_or(TableError::NoSuccessor)
     }
 
-    /// The same, for a write that would bypass the ledger of a durable actor.
+    /// The same, for a write that would bypass the commits of a durable actor.
     pub(super) fn for_saves<A: Actor>(cx: &Cx<A>) -> Result<Arc<Self>, TableError> {
         if !A::IS_DURABLE {
             return Self::of(cx);

@@ -110,7 +110,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     }
 
     /// Returns the stored value, which may include a ledger.
-    pub(crate) async fn stored(&self, key: &str) -> Result<Option<Encoded>, TableError> {
+    async fn stored(&self, key: &str) -> Result<Option<Encoded>, TableError> {
         if let Some(database) = self.tables.database() {
             let loaded = database.begin().load(&self.key_of(key)?).await?;
             return Ok(loaded.state.map(|state| (state.bytes, state.form)));

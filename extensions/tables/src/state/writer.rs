@@ -335,7 +335,7 @@ impl Instance {
     async fn write(&self, permit: &WritePermit, commit: &Commit) -> Result<(), TableError> {
         let mut body = |tx: &mut Tx<'_>| self.apply_commit(tx, commit);
         if self.traits.is_durable && self.lacks_marker() {
-            // A *marker* is a record by which a keyed actor is started again to deliver its messages, even if nobody calls it.
+            // A *marker* is a record by which a keyed actor is started again to remove its empty record, even if nobody calls it.
             return Box::pin(self.commit_with_marker(permit, &mut body)).await;
         }
         self.commit_as_owner(permit, &mut body).await

@@ -8,7 +8,7 @@ use bytes::Bytes;
 pub enum DurableFormat {
     /// Release 0.1.5 or a later one has created the store. The first durable actor chooses `Rows`.
     Undecided,
-    /// They are embedded in the record of each actor, as in release 0.1.4, which can still use the store.
+    /// They are embedded in the record of each actor, as in release 0.1.4. The first node that runs durable actors converts them.
     Embedded,
     /// Each is a row. Nodes of 0.1.4 are refused.
     Rows,

@@ -7,9 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings::store::{DurableFormat, Store as _};
 use starlings_fixtures::{Fallible, secs};
-use starlings_tables::ReservedTable;
 use starlings_testing::{Runs, World};
 use tokio::time::sleep;
 
@@ -25,9 +23,6 @@ pub(crate) enum Store {
     Voters,
     Database,
     DatabaseAndTables,
-    /// These two have the format of 0.1.4.
-    OldVoters,
-    OldDatabase,
 }
 
 /// What the handlers of all nodes share with the test.
@@ -166,20 +161,10 @@ pub(crate) fn with_store(builder: NodeBuilder, store: Store, world: &World) -> N
     let voters = TablesConfig::voters(["a@test", "b@test", "c@test"]);
     match store {
         Store::File => builder.tables(TablesConfig::voters(["a@test"]).stored_in("tables")),
-        Store::Voters | Store::OldVoters => builder.tables(voters.stored_in("tables")),
-        Store::Database | Store::OldDatabase => builder.store(world.database()),
+        Store::Voters => builder.tables(voters.stored_in("tables")),
+        Store::Database => builder.store(world.database()),
         Store::DatabaseAndTables => with_store(builder, Store::File, world).store(world.database()),
     }
-}
-
-pub(crate) async fn keep_old_format(world: &World, node: &Node, store: Store) -> Fallible {
-    if store == Store::OldDatabase {
-        world.database().raise_durable_format(DurableFormat::Embedded).await?;
-    } else if store == Store::OldVoters {
-        let meta = ReservedTable::new("durable\tmeta");
-        node.tables().transaction(|tx| meta.set(tx, b"format embedded", Some(Vec::new()))).await?;
-    }
-    Ok(())
 }
 
 /// Starts nodes that run these children.
@@ -194,7 +179,6 @@ pub(crate) async fn start_with<const N: usize>(
         let builder = with_store(builder, store, &own).provide(Arc::clone(&shared));
         let node = builder.named_values().start().await?;
         node.ready().await;
-        keep_old_format(&own, &node, store).await?;
         let tree =
             children().into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));
         tree.start(&node).await?;
@@ -212,8 +196,7 @@ pub(crate) fn bank() -> Vec<ChildSpec> {
 
 /// Runs a test on a bank of three nodes, once for each store.
 pub(crate) fn on_three(runs: Runs, test: impl AsyncFn(&World, [Node; 3]) -> Fallible) {
-    let old = cfg!(starlings_long).then_some(Store::OldDatabase);
-    for store in [Store::Voters, Store::Database].into_iter().chain(old) {
+    for store in [Store::Voters, Store::Database] {
         runs.clone().run(async |world| {
             test(&world, start_with(&world, ["a", "b", "c"], store, bank).await?).await
         });
@@ -225,7 +208,7 @@ pub(crate) fn on_one(
     children: fn() -> Vec<ChildSpec>,
     test: impl AsyncFn(&World, Node) -> Fallible,
 ) {
-    on_each(&[Store::File, Store::Database, Store::OldDatabase], children, test);
+    on_each(&[Store::File, Store::Database], children, test);
 }
 
 pub(crate) fn on_each(

@@ -1,27 +1,13 @@
 //! Delivery leaves room for callers and healthy channels, and does not read the messages that wait behind failing ones.
 
 use starlings::NodeId;
-use starlings::store::{
-    self, Acquired, Answer, Claim, ClaimId, HeldKey, Loaded, LockSpace, Renewal, Renewed,
-    RowChange, RowPage, RowRange, RowTable, RowsSize, StateKey, StateRange, StateWrite,
-    StoredState,
-};
-use starlings_testing::SimulatedDatabase;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::pooled::Pooled;
 use super::*;
 
 /// Several times the wake-ups that a node has under way.
 const CROWD: u64 = if cfg!(starlings_long) { 10_000 } else { 1000 };
-
-/// A program's own store, with the methods of release 0.1.5 and a pool of connections. It never loads keys that begin with `hung`.
-#[derive(Debug)]
-struct Pooled {
-    database: SimulatedDatabase,
-    connections: Semaphore,
-    messages_read: Arc<AtomicU64>,
-}
 
 #[derive(Default, Serialize, Deserialize)]
 struct Clerk(u64);
@@ -60,107 +46,6 @@ impl Clerk {
     }
 }
 
-impl Pooled {
-    fn pooled<'a, T: 'a>(
-        &'a self,
-        request: impl Future<Output = Result<T, store::DatabaseError>> + Send + 'a,
-    ) -> Answer<'a, T> {
-        Box::pin(async move {
-            let _connection = self.connections.acquire().await;
-            request.await
-        })
-    }
-}
-
-impl store::Store for Pooled {
-    fn name(&self) -> String {
-        self.database.name()
-    }
-
-    fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
-        if key.key.starts_with("hung") {
-            return Box::pin(std::future::pending());
-        }
-        self.pooled(async { self.database.load(key).await })
-    }
-
-    fn take_over<'a>(
-        &'a self,
-        key: &'a StateKey,
-        before: Option<u64>,
-        after: u64,
-    ) -> Answer<'a, Loaded> {
-        self.pooled(async move { self.database.take_over(key, before, after).await })
-    }
-
-    fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
-        self.pooled(async { self.database.write(write).await })
-    }
-
-    fn rows<'a>(
-        &'a self,
-        table: RowTable,
-        ranges: &'a [RowRange],
-        count: usize,
-    ) -> Answer<'a, RowPage> {
-        self.pooled(async move {
-            let page = self.database.rows(table, ranges, count).await?;
-            if table == RowTable(1) {
-                self.messages_read.fetch_add(page.rows.len() as u64, SeqCst);
-            }
-            Ok(page)
-        })
-    }
-
-    fn owners<'a>(&'a self, keys: &'a [StateKey]) -> Answer<'a, Vec<Option<u64>>> {
-        self.database.owners(keys)
-    }
-
-    fn states<'a>(&'a self, range: &'a StateRange) -> Answer<'a, Vec<(String, StoredState)>> {
-        self.database.states(range)
-    }
-
-    fn rows_size<'a>(&'a self, table: RowTable, range: &'a RowRange) -> Answer<'a, RowsSize> {
-        self.database.rows_size(table, range)
-    }
-
-    fn change_rows<'a>(&'a self, changes: &'a [RowChange]) -> Answer<'a, ()> {
-        self.database.change_rows(changes)
-    }
-
-    fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
-        self.database.renew(renewal)
-    }
-
-    fn end_session(&self, session: u64) -> Answer<'_, ()> {
-        self.database.end_session(session)
-    }
-
-    fn acquire<'a>(&'a self, claim: &'a Claim) -> Answer<'a, Acquired> {
-        self.database.acquire(claim)
-    }
-
-    fn release(&self, claim: ClaimId) -> Answer<'_, ()> {
-        self.database.release(claim)
-    }
-
-    fn holder<'a>(&'a self, space: LockSpace, key: &'a str) -> Answer<'a, Option<HeldKey>> {
-        self.database.holder(space, key)
-    }
-
-    fn held_keys(&self, count: usize) -> Answer<'_, Vec<HeldKey>> {
-        self.database.held_keys(count)
-    }
-
-    fn durable_format(&self) -> Answer<'_, DurableFormat> {
-        self.database.durable_format()
-    }
-
-    fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()> {
-        self.database.raise_durable_format(format)
-    }
-}
-
 fn clerks() -> Vec<ChildSpec> {
     vec![Keyed::<Clerk>::default().shards(4).into_child("clerks")]
 }
@@ -187,11 +72,7 @@ async fn start_pooled<const N: usize>(
     let (own, messages_read, shared) =
         (world.clone(), Arc::clone(messages_read), Arc::<Outside>::default());
     let startup = async move |builder: NodeBuilder| {
-        let store = Pooled {
-            database: own.database(),
-            connections: Semaphore::new(2),
-            messages_read: Arc::clone(&messages_read),
-        };
+        let store = Pooled { messages_read: Arc::clone(&messages_read), ..Pooled::new(&own) };
         let node = builder.store(store).provide(Arc::clone(&shared)).start().await?;
         Supervisor::one_for_one().child(clerks().remove(0)).start(&node).await?;
         Fallible::Ok(node)

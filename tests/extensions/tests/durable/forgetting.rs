@@ -90,7 +90,8 @@ fn a_large_count_does_not_go_on_to_delete_new_keys() {
 
 #[test]
 fn a_store_without_rows_advises_the_switch() {
-    on_each(&[Store::OldDatabase], bank, async |_, node| {
+    on_each(&[Store::Database], Vec::new, async |world, node| {
+        world.database().raise_durable_format(DurableFormat::Embedded).await?;
         let error = node.tables().forget_idempotency_keys("accounts", 1).await.unwrap_err();
         assert!(error.to_string().contains("`durable switch`"), "{error}");
         Ok(())

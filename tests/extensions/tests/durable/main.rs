@@ -11,6 +11,7 @@ mod formats;
 mod jobs;
 mod operating;
 mod poison;
+mod pooled;
 mod relays;
 mod reminders;
 mod requests;

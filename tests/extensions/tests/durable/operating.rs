@@ -59,14 +59,16 @@ fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
 
 #[test]
 fn an_old_store_advises_the_switch_and_lists_its_messages_afterwards() {
-    on_each(&[Store::OldDatabase], bank, async |_, node| {
-        account(&node, "k").tell(late(&node), 1, 2).await?;
+    on_each(&[Store::Database], Vec::new, async |world, node| {
+        switching::store_old_records(world).await?;
         assert!(list(&node, "").await.unwrap_err().to_string().contains("`durable switch`"));
         assert!(!run(&node, Control::IsSwitched).await?);
 
         assert!(run(&node, Control::Switch).await?);
         assert!(run(&node, Control::IsSwitched).await?);
-        assert_eq!(first(&list(&node, "late/k").await?, "waiting"), "2");
+        Supervisor::one_for_one().child(bank().remove(0)).start(&node).await?;
+        sleep(secs(15)).await;
+        assert_eq!(first(&list(&node, "late/k").await?, "waiting"), "3");
         Ok(())
     });
 }

@@ -56,45 +56,6 @@ fn a_send_to_a_mistyped_kind_is_reported_and_can_be_discarded() {
     });
 }
 
-#[test]
-#[ignore = "very slow"]
-fn a_receiver_that_is_down_for_long_fills_the_outbox_and_then_gets_everything() {
-    on_each(&[Store::OldDatabase], bank, async |world, node| {
-        let (from, to) = (account(&node, "k"), node.keyed::<Account>("late").get("k"));
-        let mut sent = 0;
-        let error = loop {
-            match from.tell(to.clone(), sent, 1000).await {
-                Ok(()) => sent += 1000,
-                Err(error) => break error,
-            }
-        };
-        assert!(error.kind() == "Overloaded" && error.is_retry_safe(), "{error}");
-        sleep(secs(if cfg!(starlings_long) { 86_400 } else { 120 })).await;
-        world.note("the receiver starts");
-        let late = Keyed::<Account>::by(|_| 0).into_child("late");
-        Supervisor::one_for_one().child(late).start(&node).await?;
-        sleep(secs(70)).await;
-        assert_eq!(to.notes().await?, (0..sent).collect::<Vec<_>>());
-        Ok(())
-    });
-}
-
-#[test]
-fn an_outbox_that_one_receiver_has_filled_loses_no_cast_and_no_event() {
-    on_each(&[Store::OldDatabase], bank, async |_, node| {
-        let (from, to) = (account(&node, "k"), node.keyed::<Account>("absent").get("k"));
-        for count in [1000, 100, 10, 1] {
-            while from.tell(to.clone(), 0, count).await.is_ok() {}
-        }
-        from.announce()?;
-        from.deposit(1).await?;
-        sleep(secs(1)).await;
-        assert_eq!(treasury(&node).notes().await?, [1, 2]);
-        assert_eq!(from.tell(to, 0, 1).await.unwrap_err().kind(), "Overloaded");
-        Ok(())
-    });
-}
-
 /// A later build of [`Account`].
 #[derive(Default, Serialize, Deserialize)]
 struct Changed {

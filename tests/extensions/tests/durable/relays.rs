@@ -4,15 +4,11 @@ use starlings::tables::durable::DurableError;
 
 use super::*;
 
-/// Starts a node with tables of its own, which hosts the kind with its name. Its first actor chooses the format.
-async fn start_host(world: &World, name: &'static str, has_rows: bool) -> Fallible<Node> {
-    let own = world.clone();
+/// Starts a node with tables of its own, which hosts the kind with its name.
+async fn start_host(world: &World, name: &'static str) -> Fallible<Node> {
     let startup = async move |builder: NodeBuilder| {
         let tables = TablesConfig::voters([format!("{name}@test")]).stored_in("tables");
         let node = builder.tables(tables).provide(Arc::<Outside>::default()).start().await?;
-        if !has_rows {
-            keep_old_format(&own, &node, Store::OldVoters).await?;
-        }
         host(&node, name).await?;
         Fallible::Ok(node)
     };
@@ -83,36 +79,33 @@ fn a_busy_store_does_not_block_the_messages_of_a_distant_one() {
 
 #[test]
 #[ignore = "slow"]
-fn messages_between_stores_of_either_format_arrive_once_and_in_order_despite_crashes() {
-    for has_rows in [true, false] {
-        seeds(2).run(async |world| {
-            let mut nodes =
-                [start_host(&world, "a", true).await?, start_host(&world, "b", has_rows).await?];
-            for round in 0..4 {
-                for (node, from, to) in [(&nodes[0], "a", "b"), (&nodes[1], "b", "a")] {
-                    world.slow_disk(node, ms(5)..=ms(20));
-                    at(node, from).tell(at(node, to), 10 * round, 10).timeout(secs(30)).await?;
-                }
-                sleep(ms(world.random(0..400))).await;
-
-                let node = &mut nodes[usize::from(round % 2 == 1)];
-                world.crash(node);
-                *node = world.restart(node).await?;
-                sleep(secs(25)).await;
+fn messages_between_stores_arrive_once_and_in_order_despite_crashes() {
+    seeds(2).run(async |world| {
+        let mut nodes = [start_host(&world, "a").await?, start_host(&world, "b").await?];
+        for round in 0..4 {
+            for (node, from, to) in [(&nodes[0], "a", "b"), (&nodes[1], "b", "a")] {
+                world.slow_disk(node, ms(5)..=ms(20));
+                at(node, from).tell(at(node, to), 10 * round, 10).timeout(secs(30)).await?;
             }
+            sleep(ms(world.random(0..400))).await;
 
-            for kind in ["a", "b"] {
-                assert_eq!(at(&nodes[0], kind).notes().await?, (0..40).collect::<Vec<_>>());
-            }
-            Ok(())
-        });
-    }
+            let node = &mut nodes[usize::from(round % 2 == 1)];
+            world.crash(node);
+            *node = world.restart(node).await?;
+            sleep(secs(25)).await;
+        }
+
+        for kind in ["a", "b"] {
+            assert_eq!(at(&nodes[0], kind).notes().await?, (0..40).collect::<Vec<_>>());
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn a_message_that_fails_in_another_store_is_listed_and_retried() {
     seeds(1).allow_actor_panics().run(async |world| {
-        let (a, b) = (start_host(&world, "a", true).await?, start_host(&world, "b", true).await?);
+        let (a, b) = (start_host(&world, "a").await?, start_host(&world, "b").await?);
         outside(&b).has_bug.store(true, SeqCst);
         at(&a, "a").tell(at(&a, "b"), 12, 3).await?;
         sleep(secs(2)).await;
@@ -128,34 +121,32 @@ fn a_message_that_fails_in_another_store_is_listed_and_retried() {
 /// Method: the discard begins at each stage of a relay's round.
 #[test]
 fn a_message_for_another_store_is_either_discarded_or_handled() {
-    for has_rows in [true, false] {
-        seeds(1).run(async |world| {
-            let a = start_host(&world, "a", true).await?;
-            let b = start_host(&world, "b", has_rows).await?;
-            world.delay(&a, &b, ms(10)..=ms(10));
+    seeds(1).run(async |world| {
+        let a = start_host(&world, "a").await?;
+        let b = start_host(&world, "b").await?;
+        world.delay(&a, &b, ms(10)..=ms(10));
 
-            let mut handled = Vec::new();
-            for number in 0..24 {
-                at(&a, "a").tell(at(&a, "b"), number, 1).await?;
-                let [message] = &*a.tables().waiting_messages(1, |_| true).await? else { panic!() };
-                sleep(ms(15 * number)).await;
-                if !message.discard().await? {
-                    handled.push(number);
-                }
-
-                sleep(secs(1)).await;
-                assert_eq!(at(&a, "b").notes().await?, handled);
+        let mut handled = Vec::new();
+        for number in 0..24 {
+            at(&a, "a").tell(at(&a, "b"), number, 1).await?;
+            let [message] = &*a.tables().waiting_messages(1, |_| true).await? else { panic!() };
+            sleep(ms(15 * number)).await;
+            if !message.discard().await? {
+                handled.push(number);
             }
-            assert!((1..24).contains(&handled.len()), "{handled:?}");
-            Ok(())
-        });
-    }
+
+            sleep(secs(1)).await;
+            assert_eq!(at(&a, "b").notes().await?, handled);
+        }
+        assert!((1..24).contains(&handled.len()), "{handled:?}");
+        Ok(())
+    });
 }
 
 #[test]
 fn a_poison_message_for_another_store_needs_force_only_while_its_receiver_is_down() {
     seeds(1).allow_actor_panics().run(async |world| {
-        let (a, b) = (start_host(&world, "a", true).await?, start_host(&world, "b", true).await?);
+        let (a, b) = (start_host(&world, "a").await?, start_host(&world, "b").await?);
         outside(&b).has_bug.store(true, SeqCst);
         for _ in 0..2 {
             at(&a, "a").tell(at(&a, "b"), 13, 2).await?;

@@ -71,60 +71,6 @@ fn a_request_id_is_refused_if_it_is_invalid_or_comes_with_other_arguments() {
     });
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Brief(u64);
-
-#[actor(name = "test.brief", durable = Strict, idempotency_secs = 10)]
-impl Brief {
-    #[call]
-    fn add(&mut self, reply_bytes: usize) -> (u64, String) {
-        self.0 += 1;
-        assert!(reply_bytes != 13, "an unlucky number");
-        (self.0, "x".repeat(reply_bytes))
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn request_ids_outlast_an_outage_expire_in_use_and_are_limited() {
-    let children = || vec![Keyed::<Brief>::default().into_child("brief")];
-    on_each(&[Store::OldDatabase], children, async |_, node| {
-        let brief = node.keyed::<Brief>("brief").get("k");
-        let add = async |id: &str, bytes| brief.add(bytes).idempotency_key(id).await.map(|it| it.0);
-        assert!(matches!(add("first", 13).await, Err(DurableError::Failed(_))));
-        assert_eq!(add("first", 0).await?, 1);
-        sleep(secs(3600)).await;
-        assert_eq!((add("second", 0).await?, add("first", 0).await?), (2, 1));
-        for second in 0..10 {
-            sleep(secs(1)).await;
-            add(&second.to_string(), 0).await?;
-        }
-        assert_eq!(add("first", 0).await?, 13);
-
-        add("large", 256 << 10).await?;
-        assert!(matches!(add("next", 0).await, Err(DurableError::Full)));
-        sleep(secs(11)).await;
-        assert_eq!(add("next", 0).await?, 15);
-        Ok(())
-    });
-}
-
-#[test]
-fn request_ids_expire_although_no_further_call_has_one() {
-    let children = || vec![Keyed::<Brief>::default().into_child("brief")];
-    on_each(&[Store::OldDatabase], children, async |_, node| {
-        let kind = node.keyed::<Brief>("brief");
-        kind.get("k").add(1000).idempotency_key("1").await?;
-        for _ in 0..12 {
-            sleep(secs(1)).await;
-            kind.get("k").add(0).await?;
-        }
-        // The ID is new again, so other arguments are no conflict.
-        kind.get("k").add(1).idempotency_key("1").await?;
-        Ok(())
-    });
-}
-
 #[test]
 fn timings_name_the_methods_of_idempotent_calls_and_durable_sends() {
     on_one(bank, async |_, node| {

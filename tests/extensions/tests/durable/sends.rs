@@ -1,9 +1,5 @@
 //! Durable sends take effect once and in order, whatever is killed and when.
 
-use starlings::runtime::service::decode_kept;
-use starlings::store::StateKey;
-use tokio::time::Instant;
-
 use super::*;
 
 /// Makes transfers of 1 for a random time, and returns how many were acknowledged so far.
@@ -202,88 +198,11 @@ fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
 }
 
 #[test]
-fn on_the_tables_the_marker_of_a_first_send_costs_no_commit() {
-    seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::File, Vec::new).await?;
-        keep_old_format(&world, &node, Store::OldVoters).await?;
-        Supervisor::one_for_one().child(bank().remove(0)).start(&node).await?;
-        let from = account(&node, "k");
-        from.deposit(1).await?;
-        world.slow_disk(&node, ms(100)..=ms(100));
-        let start = Instant::now();
-        from.deposit(1).await?;
-        let (one_commit, start) = (start.elapsed(), Instant::now());
-        from.transfer(treasury(&node), 1).await?;
-        assert!(start.elapsed() < one_commit * 5 / 2, "{one_commit:?}, {:?}", start.elapsed());
-        assert_eq!(markers(&node).await?, 1);
-        Ok(())
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
-    /// The state, no lines, no marks, the floor, no answers, and the two clocks.
-    type Record = (Option<(Vec<u8>, u64)>, u8, u8, u64, u8, u64, u64);
-    seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::OldDatabase, bank).await?;
-        let to = node.keyed::<Account>("late").get("k");
-        treasury(&node).transfer(to.clone(), 1).await?;
-        sleep(secs(700)).await;
-        let late = Keyed::<Account>::by(|_| 0).into_child("late");
-        Supervisor::one_for_one().child(late).start(&node).await?;
-        // The release of this line raises the floor above the stamp of the treasury's line.
-        account(&node, "k").transfer(to.clone(), 1).await?;
-        starlings::until(secs(120), async || to.balance().await == Ok(2)).await?;
-        sleep(secs(2)).await;
-        let key = StateKey { kind: "late".into(), key: "k".into() };
-        let stored = world.database().load(&key).await?.state.ok_or("no state")?;
-        let (_, _, _, floor, ..) = decode_kept::<Record>(&stored.bytes, 0)?;
-        assert!(ms(floor) <= node.unix_time());
-        Ok(())
-    });
-}
-
-#[test]
-#[ignore = "very slow"]
-fn more_senders_than_one_receiver_can_remember_all_get_through() {
-    let count = if cfg!(starlings_long) { 100_000 } else { 4500 };
-    seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::OldDatabase, bank).await?;
-        let send = |key| account(&node, key).transfer(treasury(&node), 1).timeout(secs(600));
-        let calls: Vec<_> = (0..count).map(|key| world.spawn(send(key).into_future())).collect();
-        for call in calls {
-            call.await??;
-        }
-        starlings::until(secs(600), async || treasury(&node).balance().await == Ok(count)).await?;
-        sleep(secs(120)).await;
-        assert_eq!((treasury(&node).balance().await?, markers(&node).await?), (count, 0));
-        Ok(())
-    });
-}
-
-#[test]
 fn the_event_of_continue_with_precedes_the_next_message_of_a_delivery() {
     on_one(bank, async |_, node| {
         account(&node, "a").tell_twice(account(&node, "b")).await?;
         sleep(secs(1)).await;
         assert_eq!(account(&node, "b").notes().await?, [1, 0, 2, 0]);
-        Ok(())
-    });
-}
-
-/// Sequence: calls fill an actor's outbox with messages to itself, whose handlers send too.
-#[test]
-fn an_outbox_that_calls_have_filled_can_still_answer_messages() {
-    on_each(&[Store::OldDatabase], bank, async |world, node| {
-        let own = account(&node, "k");
-        let relay = |_| world.spawn(own.relay("x".repeat(60_000), 2).into_future());
-        let mut accepted = 0;
-        for call in (0..5).map(relay).collect::<Vec<_>>() {
-            accepted += usize::from(call.await?.is_ok());
-        }
-        sleep(secs(5)).await;
-        assert_eq!((accepted, own.notes().await?), (4, vec![60_000; 4]));
         Ok(())
     });
 }

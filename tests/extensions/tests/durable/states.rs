@@ -43,7 +43,7 @@ impl Extended {
     }
 }
 
-/// Starts the only node again, with this child. A file has the format of 0.1.4.
+/// Starts the only node again, with this child.
 pub(super) async fn deploy(
     world: &World,
     store: Store,
@@ -57,8 +57,6 @@ pub(super) async fn deploy(
     let startup = async move |builder| {
         let builder = with_store(builder, store, &own);
         let node = if has_names { builder } else { builder.positional_values() }.start().await?;
-        keep_old_format(&own, &node, if store == Store::File { Store::OldVoters } else { store })
-            .await?;
         Supervisor::one_for_one().child(child.clone()).start(&node).await?;
         Fallible::Ok(node)
     };
@@ -67,9 +65,8 @@ pub(super) async fn deploy(
 
 #[test]
 #[ignore = "slow"]
-fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
-    for (store, has_names) in
-        [(Store::File, false), (Store::File, true), (Store::OldDatabase, false)]
+fn a_state_moves_between_persist_and_a_durable_actor() {
+    for (store, has_names) in [(Store::File, false), (Store::File, true), (Store::Database, false)]
     {
         seeds(1).run(async |world| {
             let manual = async || {
@@ -88,8 +85,7 @@ fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
             assert_eq!(declared().await?.add().await?, 2);
             assert_eq!(manual().await?.add().await?, 3);
             assert_eq!(declared().await?.add().idempotency_key("1").await?, 4);
-            let error = manual().await?.add().await.unwrap_err();
-            assert!(error.to_string().contains("must keep `durable = Strict`"), "{error}");
+            assert_eq!(manual().await?.add().await?, 5);
             assert_eq!(declared().await?.add().idempotency_key("1").await?, 4);
             Ok(())
         });
@@ -113,7 +109,7 @@ fn a_retry_gets_the_first_reply_after_a_deployment_has_added_an_argument() {
 }
 
 #[test]
-fn rewriting_a_state_with_names_keeps_its_ledger() {
+fn rewriting_a_state_with_names_keeps_its_idempotency_keys() {
     seeds(1).run(async |world| {
         let child = || Keyed::<Declared>::default().into_child("c");
         let node = deploy(&world, Store::File, false, child()).await?;

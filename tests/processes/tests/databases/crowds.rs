@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
-use starlings::store::{DurableFormat, Store as _};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
@@ -170,11 +169,7 @@ async fn on_postgres_thirty_actors_do_each_operation_at_once() -> Fallible {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_redis_thirty_actors_do_each_operation_at_once() -> Fallible {
-    for format in [DurableFormat::Rows, DurableFormat::Embedded] {
-        let Some(server) = Process::durable_redis().await else { return Ok(()) };
-        let store = Redis::new(&format!("redis://{}", server.address))?;
-        store.raise_durable_format(format).await?;
-        check_operations(&node_with("a@test", store).await).await?;
-    }
-    Ok(())
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    let store = Redis::new(&format!("redis://{}", server.address))?;
+    check_operations(&node_with("a@test", store).await).await
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
-use starlings::store::{DurableFormat, Store};
+use starlings::store::Store;
 use starlings::supervision::SupervisorSpec;
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
@@ -216,30 +216,8 @@ async fn on_postgres_a_deleted_idempotency_key_lets_its_call_run_again() -> Fall
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_redis_a_send_and_a_request_id_outlast_the_switch_to_rows() -> Fallible {
-    let Some(server) = Process::durable_redis().await else { return Ok(()) };
-    let store = Redis::new(&format!("redis://{}", server.address))?;
-    store.raise_durable_format(DurableFormat::Embedded).await?;
-    begin_payment(store.clone()).await?;
-    let operator = node_with("operator@test", store.clone()).await;
-    assert_eq!(operator.tables().switch_durable_format().await?, 1);
-    complete_payment(store).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn on_postgres_a_strict_clear_state_cancels_only_the_actors_own_reminders() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
-    check_strict_clear_state(&server).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_strict_clear_state_works_on_the_schema_of_0_1_4() -> Fallible {
-    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
-    server.client().await.batch_execute(&Postgres::MIGRATIONS[..5].concat()).await?;
-    check_strict_clear_state(&server).await
-}
-
-async fn check_strict_clear_state(server: &PostgresServer) -> Fallible {
     let node = node_with_jobs("a@test", &server.store()).await;
     let reminders = Reminders::new().deliver(|diary: Ref<Diary>, due| diary.due(due));
     let diaries = Keyed::<Diary>::default().into_child("diaries");

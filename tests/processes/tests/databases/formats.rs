@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
-use starlings::store::{DurableFormat, Store as _};
+use starlings::store::{DurableFormat, Store};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
@@ -53,10 +54,79 @@ async fn a_database_of_schema_6_opens() -> Fallible {
     complete_payment(server.store()).await
 }
 
+/// The receiver of the messages in `embedded.backup`.
+#[derive(Default, Serialize, Deserialize)]
+struct Account {
+    balance: i64,
+    notes: Vec<u64>,
+}
+
+#[actor(name = "test.account", durable = Strict)]
+impl Account {
+    #[cast]
+    fn note(&mut self, number: u64) {
+        self.notes.push(number);
+    }
+
+    #[call]
+    fn notes(&self) -> Vec<u64> {
+        self.notes.clone()
+    }
+}
+
+/// Copies the records of the format `Embedded` from a backup. `durable/switching.rs` describes them.
+async fn copy_old_records(store: impl Store) -> Fallible {
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/../extensions/tests/durable/embedded.backup");
+    let folder = tempfile::tempdir()?;
+    let config = TablesConfig::voters(["a@test"]).stored_in(folder.path().join("tables"));
+    config.restore("a@test", backup).await?;
+
+    let node = Node::builder("a@test").tables(config).start().await?;
+    node.tables().copy_states_to(store).await?;
+    node.shutdown().await;
+    Ok(())
+}
+
+/// Hosts only the receivers.
+async fn assert_old_messages_arrive(store: impl Store) -> Fallible {
+    assert_eq!(store.durable_format().await?, DurableFormat::Embedded);
+    let node = node_with("new@test", store).await;
+    let receivers = Keyed::<Account>::default().into_child("late");
+    Supervisor::one_for_one().child(receivers).start(&node).await?;
+
+    for (key, count) in [("k", 3), ("treasury", 2), (&"r".repeat(500), 1100)] {
+        let (receiver, sent) = (node.keyed::<Account>("late").get(key), Vec::from_iter(0..count));
+        until(DEADLINE, async || receiver.notes().await.is_ok_and(|notes| notes == sent)).await?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn durable_actors_work_on_schema_5_without_a_migration() -> Fallible {
+async fn outboxes_in_postgres_are_converted() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    copy_old_records(server.store()).await?;
+    assert_old_messages_arrive(server.store()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outboxes_in_redis_are_converted() -> Fallible {
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    let store = Redis::new(&format!("redis://{}", server.address))?;
+    copy_old_records(store.clone()).await?;
+    assert_old_messages_arrive(store).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn durable_actors_on_schema_5_ask_for_a_migration_and_work_after_it() -> Fallible {
     let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
     server.client().await.batch_execute(&Postgres::MIGRATIONS[..5].concat()).await?;
+    let node = node_with("early@test", server.store()).await;
+    let singleton = spec::<Account>(()).cluster_name("treasury");
+    let error = Supervisor::one_for_one().child(singleton).start(&node).await.unwrap_err();
+    assert!(error.to_string().contains("call `migrate`"), "{error}");
+    node.shutdown().await;
+
+    server.store().migrate().await?;
     begin_payment(server.store()).await?;
     complete_payment(server.store()).await
 }

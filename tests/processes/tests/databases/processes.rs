@@ -26,11 +26,15 @@ impl Trio {
         Self { store, addresses, printed: Arc::default() }
     }
 
-    pub(crate) fn start(&self, number: usize, program: &str) -> Child {
+    pub(crate) fn command(&self, number: usize, program: &str) -> Command {
         let mut command = Command::new(program);
-        command.arg(number.to_string()).arg(&self.store).args(&self.addresses);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut node = command.spawn().unwrap();
+        command.arg(number.to_string()).arg(&self.store).args(&self.addresses).kill_on_drop(true);
+        command
+    }
+
+    pub(crate) fn start(&self, number: usize, program: &str) -> Child {
+        let mut command = self.command(number, program);
+        let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
 
         let mut lines = BufReader::new(node.stdout.take().unwrap()).lines();
         let printed = Arc::clone(&self.printed);

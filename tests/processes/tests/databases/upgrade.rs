@@ -8,11 +8,14 @@ mod notebook_nodes;
 mod residents;
 
 use std::collections::BTreeSet;
+use std::process::Stdio;
 use std::time::Duration;
 
+use starlings::store::{DurableFormat, Store as _};
 use starlings::until;
+use starlings_postgres::Postgres;
 use tokio::process::Child;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::processes::{DEADLINE, Trio, tell};
 use crate::servers::{PostgresServer, url};
@@ -35,6 +38,34 @@ struct Cluster {
 }
 
 impl Cluster {
+    /// Starts three nodes of the previous release, with load.
+    async fn start(store: String) -> Self {
+        let trio = Trio::new(store);
+        let nodes = [0, 1, 2].map(|number| trio.start(number, &previous()));
+        let mut cluster = Self { trio, nodes, load_count: 0 };
+        for number in 0..3 {
+            cluster.load(number).await;
+        }
+        cluster
+    }
+
+    /// Replaces the nodes one by one, with load.
+    async fn roll(&mut self, program: &str) {
+        for number in 0..3 {
+            self.replace(number, program).await;
+            self.load(number).await;
+        }
+    }
+
+    /// Kills all nodes, and starts those of this build.
+    async fn restart_all(&mut self) {
+        for node in &mut self.nodes {
+            node.kill().await.unwrap();
+        }
+        self.trio.forget("found");
+        self.nodes = [0, 1, 2].map(|number| self.trio.start(number, CURRENT));
+    }
+
     /// Starts the clients of a node, and waits for their progress.
     async fn load(&mut self, number: usize) {
         self.load_count += 1;
@@ -81,11 +112,7 @@ impl Cluster {
 
     /// Restarts all nodes, so that only stored data counts, and repeats each transfer with its request ID.
     async fn audit(&mut self) {
-        for node in &mut self.nodes {
-            node.kill().await.unwrap();
-        }
-        self.trio.forget("found");
-        self.nodes = [0, 1, 2].map(|number| self.trio.start(number, CURRENT));
+        self.restart_all().await;
 
         let accepted = self.trio.printed("accepted");
         let mut transfers = accepted.clone();
@@ -107,22 +134,24 @@ impl Cluster {
     }
 }
 
-async fn upgrade(store: String) {
-    let previous = std::env::var("STARLINGS_PREVIOUS_LEDGER").unwrap();
-    let trio = Trio::new(store);
-    let nodes = [0, 1, 2].map(|number| trio.start(number, &previous));
-    let mut cluster = Cluster { trio, nodes, load_count: 0 };
-    for number in 0..3 {
-        cluster.load(number).await;
-    }
+fn previous() -> String {
+    std::env::var("STARLINGS_PREVIOUS_LEDGER").unwrap()
+}
 
-    for program in [CURRENT, &previous, CURRENT] {
-        for number in 0..3 {
-            cluster.replace(number, program).await;
-            cluster.load(number).await;
-        }
+async fn upgrade(store: String) {
+    let mut cluster = Cluster::start(store).await;
+    for program in [CURRENT, &previous(), CURRENT] {
+        cluster.roll(program).await;
     }
     cluster.audit().await;
+}
+
+/// The previous release migrates schema 5, and keeps its format of durable actors.
+async fn start_unswitched(server: &PostgresServer) -> Cluster {
+    server.client().await.batch_execute(&Postgres::MIGRATIONS[..5].concat()).await.unwrap();
+    let cluster = Cluster::start(url(server.address)).await;
+    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Embedded);
+    cluster
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -135,4 +164,40 @@ async fn an_upgrade_on_files_loses_nothing() {
 async fn an_upgrade_on_postgres_loses_nothing() {
     let server = PostgresServer::start_empty().await.unwrap();
     upgrade(url(server.address)).await;
+}
+
+/// Method: the operator's switch ends after its first step, so the new nodes must finish it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_refuses_to_start_beside_an_unswitched_one_until_the_store_is_switched() {
+    let server = PostgresServer::start_empty().await.unwrap();
+    let mut cluster = start_unswitched(&server).await;
+    assert!(cluster.nodes[0].wait().await.unwrap().success());
+
+    let mut command = cluster.trio.command(0, CURRENT);
+    let output = timeout(DEADLINE, command.stdin(Stdio::null()).output()).await.unwrap().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("durable switch"), "{error}");
+    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Embedded);
+
+    server.store().raise_durable_format(DurableFormat::Rows).await.unwrap();
+    cluster.nodes[0] = cluster.trio.start(0, CURRENT);
+    cluster.load(0).await;
+    for number in [1, 2] {
+        cluster.replace(number, CURRENT).await;
+        cluster.load(number).await;
+    }
+    cluster.audit().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unswitched_store_is_converted_after_a_stop_of_all_nodes_and_can_be_rolled_back() {
+    let server = PostgresServer::start_empty().await.unwrap();
+    let mut cluster = start_unswitched(&server).await;
+
+    cluster.restart_all().await;
+    cluster.load(0).await;
+    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Rows);
+
+    cluster.roll(&previous()).await;
+    cluster.audit().await;
 }

@@ -65,6 +65,7 @@ fn examples() -> Vec<TableError> {
         TableError::NotUpgraded(text()),
         TableError::Overflow(text()),
         TableError::WrongStore(text()),
+        TableError::NotSwitched(text()),
         TableError::NoTables(text()),
         TableError::UntrackedRead,
         TableError::Backup { path: "/backup".into(), why: text() },

@@ -1,4 +1,4 @@
-//! Whether the hosts of a receiver have this node's store. The answer only saves work, so a wrong one cannot repeat a message.
+//! Whether other nodes have this node's store. A wrong answer can neither lose nor repeat a message.
 
 use parking_lot::Mutex;
 use starlings_runtime::ordered::OrdSet;
@@ -44,4 +44,24 @@ pub(crate) async fn may_have_other_store(node: &Node, actor: &StateKey) -> bool 
         }
     }
     has_other
+}
+
+/// Returns one of these peers that has this node's store, or cannot tell at present.
+pub(crate) async fn peer_with_same_store<'a>(
+    node: &Node,
+    peers: &'a [NodeInstance],
+) -> Option<&'a NodeInstance> {
+    let about = SavedType::Kind(String::new());
+    let own = asking::status(node, &about, Role::Idle);
+    if own.store.is_own() {
+        return None;
+    }
+
+    let answers = asking::ask_all(node, peers.iter(), &about, &own).await;
+    peers.iter().find(|peer| match answers.get(*peer) {
+        Some(Some(status)) => status.has_same_store(&own) != Some(false),
+        // The peer was built without tables.
+        Some(None) => false,
+        None => true,
+    })
 }

@@ -1,11 +1,9 @@
-//! Markers, by which a keyed actor with an outbox is started again although nobody calls it. A singleton has its supervisor for that.
+//! Markers, by which a keyed actor is started again although nobody calls it. A singleton has its supervisor for that.
 //!
-//! A marker is a saved state of its own, which an instance writes before or with the first commit that has a line. Invariant:
-//! if a stored ledger has lines, the marker of the instance that wrote it exists. A commit that leaves no state needs a
-//! marker too, because only the exit of an instance removes its record.
+//! Only the exit of an instance removes a record without a state. So an instance writes a marker, which is a saved state of its own,
+//! before or with the first commit that leaves no state. Invariant: after a crash, such a record has a marker.
 //!
-//! A transient or temporary singleton could finish with messages that nobody delivers, so its supervisor refuses to
-//! start it.
+//! In the format `Embedded`, a record with an outbox has a marker too, so its sender is started, and converts the outbox.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -15,9 +13,9 @@ use starlings_runtime::{AnyPid, Node, RefError};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::durable::receiver::Receiver;
-use crate::durable::sweep::SWEEP_INTERVAL;
-use crate::durable::wire::{Request, Response};
+use super::receiver::Receiver;
+use super::sweep::SWEEP_INTERVAL;
+use super::wire::{Request, Response};
 use crate::error::TableError;
 use crate::service::Tables;
 use crate::state::SavedStates;
@@ -38,10 +36,10 @@ type Value = (String, AnyPid);
 
 /// What an instance knows of its own marker.
 #[derive(Default, Clone, Copy)]
-pub(in crate::durable) struct Marker {
-    /// Drawn by the first attempt to write the marker, so that no two instances share one, in any format of the store.
-    pub(super) id: Option<u64>,
-    pub(in crate::durable) is_needed: bool,
+pub(super) struct Marker {
+    /// Drawn by the first attempt to write the marker, so that no two instances share one.
+    id: Option<u64>,
+    pub(super) is_needed: bool,
     is_written: bool,
 }
 
@@ -83,14 +81,24 @@ impl Instance {
         is_needed && !is_written && !self.key.kind.is_empty()
     }
 
-    /// Removes the marker of an instance that has exited, if it has stored a ledger without lines. Otherwise a sweep does.
+    /// Answers [`Request::Wake`]. The response waits for the commit.
+    pub(super) fn on_marker_found(self: &Arc<Self>, marker: u64) -> Response {
+        // After a failure the instance exits, and its output gate fails all replies.
+        let _ = self.add_to_commit(|state| {
+            state.add_persisted(None, Vec::new());
+            Ok(())
+        });
+
+        let is_own = self.state.lock().book().marker.id == Some(marker);
+        if is_own { Response::Refused(String::new()) } else { Response::Done }
+    }
+
+    /// Removes the marker of an instance that has exited, if it has stored all its commits. Otherwise a sweep does.
     pub(crate) async fn remove_marker(&self) {
         let id = {
             let state = self.state.lock();
             let book = state.durable.as_ref().filter(|_| state.is_all_stored());
-            let book = book
-                .filter(|it| it.marker.is_written && it.ledger.lines.is_empty() && !it.is_dirty);
-            book.and_then(|book| book.marker.id)
+            book.filter(|book| book.marker.is_written).and_then(|book| book.marker.id)
         };
         if let Some(id) = id
             && let Ok(permit) = WritePermit::wait(&self.tables, &self.pid, 0).await
@@ -102,7 +110,7 @@ impl Instance {
 }
 
 /// Returns the markers of a kind that follow the one named `after`, and advances that. It must begin empty.
-pub(super) async fn next_page(
+async fn next_page(
     tables: &Tables,
     kind: &str,
     after: &mut String,
@@ -119,12 +127,7 @@ pub(super) async fn next_page(
 }
 
 /// The task with which a host starts the senders of its shards that have no instance. It reads at most 20 pages a second.
-pub(in crate::durable) async fn wake_senders(
-    node: &Node,
-    kind: &str,
-    holds: &HoldsKey,
-    sender: Receiver,
-) {
+pub(super) async fn wake_senders(node: &Node, kind: &str, holds: &HoldsKey, sender: Receiver) {
     let (slots, mut after) = (Arc::new(Semaphore::new(PAGE_LEN)), String::new());
     loop {
         sleep(if after.is_empty() { SWEEP_INTERVAL } else { SWEEP_INTERVAL / 100 }).await;
@@ -147,7 +150,7 @@ pub(in crate::durable) async fn wake_senders(
 }
 
 /// Starts a sender, and removes the marker once another instance has committed. That instance has fenced the marker's writer, and
-/// has written a marker of its own if it has lines.
+/// has written a marker of its own if it has no state.
 async fn wake(node: Node, sender: Receiver, kind: String, name: String, key: String) {
     let Some(marker) = name.rsplit('/').next().and_then(|id| id.parse().ok()) else { return };
     match sender
