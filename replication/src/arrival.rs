@@ -65,7 +65,7 @@ async fn wait_one_step(node: &Node, arrival: impl Future<Output = ()>) -> Option
 fn missing(node: &Node, services: &[Arc<dyn Service>]) -> String {
     const REMEDY: &str = "check whether a peer is overloaded, or has blocked its threads";
     let all = Services::of(node);
-    if !all.have_searched() {
+    if !all.has_discovered() {
         return "the search for peers has not finished: check the discovery strategies".to_owned();
     }
 
@@ -78,6 +78,6 @@ fn missing(node: &Node, services: &[Arc<dyn Service>]) -> String {
     }
 
     let connected = node.nodes().into_iter().filter_map(|name| node.connected_instance(&name));
-    let silent: Vec<_> = connected.filter(|peer| all.lacks(peer)).collect();
+    let silent: Vec<_> = connected.filter(|peer| all.awaits_data_of(peer)).collect();
     format!("no names or groups have arrived from {}: {REMEDY}", names(&silent))
 }

@@ -213,7 +213,9 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     /// Waits until this node has met its peers: it has found them, and has received their data. Use it after the node starts,
     /// before relying on a read. The wait covers all services of the node, and gives up on a silent peer after a few seconds.
     pub async fn met(&self) {
-        Services::of(&self.node).wait_for_initial_data().await;
+        let services = Services::of(&self.node);
+        services.until_announced().await;
+        services.until_synced().await;
     }
 }
 

@@ -136,7 +136,7 @@ impl Host {
         let kept = node.open_cache(&format!("starlings.{family}/{kind}")).without_waiting().await?;
         let (_, keys) = kept.watch("", &me)?;
         let service = service::of(&node);
-        let is_joining = !Services::of(&node).have_met();
+        let is_joining = !Services::of(&node).is_synced();
         let declared = (&kind, rules.shape.clone());
         let declared = service
             .apply(|state, now, outbox| state.declare(now, declared, &me, is_joining, outbox));

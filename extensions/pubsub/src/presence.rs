@@ -112,7 +112,7 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
     /// Nothing is lost.
     pub async fn ready(&self) -> bool {
         let _ = tokio::time::timeout(READY_WAIT_MAX, self.driver.met()).await;
-        Services::of(self.driver.node()).have_met()
+        Services::of(self.driver.node()).is_synced()
     }
 }
 

@@ -41,7 +41,7 @@ impl Tables {
     pub(crate) async fn create(&self, part: Part) -> Created {
         // A node that has only just started does not know yet whether its peers have data.
         let services = Services::of(self.node());
-        self.node().state_waiters().within(WAIT_MAX, || services.have_met()).await;
+        self.node().state_waiters().within(WAIT_MAX, || services.is_synced()).await;
         match part {
             Part::Store => self.create_store().await,
             Part::Group => self.create_group().await,

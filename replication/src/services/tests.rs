@@ -1,10 +1,15 @@
 use std::time::Duration;
 
+use starlings_runtime::service::Follower;
 use starlings_runtime::{Incarnation, NodeParts};
 use tokio::runtime::Builder;
+use tokio::time::{Instant, timeout};
 
+use super::leaving::{ENDING_TIME, SILENCE_MAX, until_answered};
+use super::listener::Listener;
 use super::*;
-use crate::proto::{Machine, Output};
+use crate::driver::Effects;
+use crate::proto::{Input, Machine, Output};
 
 /// Counts the actors that have exited.
 #[derive(Debug, Default)]
@@ -134,7 +139,7 @@ async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
     assert!(!services[0].leave(), "the service has finished leaving");
 }
 
-/// No poll interval and no step of silence divides this.
+/// No step of silence divides this.
 const CHANGE_AFTER: Duration = Duration::from_millis(1003);
 
 /// Returns how long `wait` takes if `change` runs after [`CHANGE_AFTER`].
@@ -218,7 +223,7 @@ async fn a_goodbye_ends_at_the_instant_at_which_it_is_answered_or_the_service_is
 async fn the_services_are_ready_at_the_instant_at_which_the_last_unready_one_closes() {
     let node = node();
     let (services, (_, service)) = (Services::of(&node), open_pending(&node));
-    let ready = node.state_waiters().until(|| services.are_ready());
+    let ready = node.state_waiters().until(|| services.is_ready());
     assert_eq!(time_of(ready, || services.close(&service)).await, CHANGE_AFTER);
 }
 
@@ -231,14 +236,6 @@ async fn a_goodbye_that_waits_through_silence_notices_a_later_deadline_of_the_sh
     };
     let (takes, ()) = tokio::join!(goodbye(&node, 2 * LEAVE_MAX), shutdown);
     assert_eq!(takes, 5 + 4 - ENDING_TIME.as_secs());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_search_of_the_program_is_noticed_although_it_wakes_nobody() {
-    let services = Services::of(&node());
-    let over_at = Instant::now() + CHANGE_AFTER;
-    services.set_search(move |_| Instant::now() >= over_at);
-    assert!(time_of(services.met(), || ()).await < CHANGE_AFTER + Duration::from_millis(20));
 }
 
 #[tokio::test(start_paused = true)]

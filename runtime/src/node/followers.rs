@@ -23,17 +23,12 @@ pub trait Follower: Send + Sync {
     /// after this call.
     fn on_end(&self, pid: &AnyPid);
 
-    /// Whether the service is still waiting for state from this connected node.
+    /// Whether the service is still waiting for state from this connected node. A change must wake the node's waiters.
     fn lacks(&self, peer: &NodeInstance) -> bool;
 
     /// Whether the service has met the node's peers, and has all their data.
     fn is_ready(&self) -> bool {
         true
-    }
-
-    /// Whether the service wakes the node's waiters whenever [`Follower::lacks`] changes. If not, they have to poll.
-    fn wakes_waiters(&self) -> bool {
-        false
     }
 }
 
@@ -42,9 +37,6 @@ impl Node {
     /// service first gets an `Up` for each current session.
     #[doc(hidden)]
     pub fn follow(&self, follower: Arc<dyn Follower>) {
-        if !follower.wakes_waiters() {
-            self.state_waiters().enable_polling();
-        }
         Arc::make_mut(&mut *self.followers().write()).push(Arc::clone(&follower));
         for up in self.sessions() {
             follower.on_node(&up);

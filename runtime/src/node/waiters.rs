@@ -34,7 +34,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Node;
 use super::timers::saturating_add;
-use crate::proto::retry::POLL_INTERVAL;
 use crate::scheduling::BoxFuture;
 use budget::Budget;
 
@@ -45,7 +44,6 @@ use budget::Budget;
 pub struct Waiters {
     /// Whether a waiter has checked its condition since the last wake-up.
     is_watched: AtomicBool,
-    is_polling: AtomicBool,
     changed: Notify,
     budget: Mutex<Budget>,
 }
@@ -65,7 +63,6 @@ impl Waiters {
     pub(crate) fn new() -> Self {
         Self {
             is_watched: AtomicBool::new(false),
-            is_polling: AtomicBool::new(false),
             changed: Notify::new(),
             budget: Mutex::new(Budget::new(Instant::now())),
         }
@@ -88,13 +85,6 @@ impl Waiters {
         {
             self.changed.notify_waiters();
         }
-    }
-
-    /// Makes all waiters also poll, for as long as the node runs. It is needed once conditions read state that the
-    /// program maintains, whose changes wake nobody.
-    pub fn enable_polling(&self) {
-        self.is_polling.store(true, Ordering::Relaxed);
-        self.wake();
     }
 }
 
@@ -146,9 +136,7 @@ impl Waiters {
         due_at: Option<Instant>,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let poll_at =
-                self.is_polling.load(Ordering::Relaxed).then(|| Instant::now() + POLL_INTERVAL);
-            match due_at.into_iter().chain(poll_at).min() {
+            match due_at {
                 Some(at) => drop(timeout_at(at, changed).await),
                 None => changed.await,
             }

@@ -82,7 +82,7 @@ impl Contacts {
 
 impl Contacts {
     fn poll(&mut self, cx: &Cx<Self>) {
-        let shares = Services::of(cx.node()).are_shared();
+        let shares = Services::of(cx.node()).has_data_to_share();
         let members = if shares { self.transport.members() } else { Vec::new() };
         let members: OrdMap<_, _> = members.into_iter().collect();
         // Unfollow first, because the new members may include a later incarnation of the same node.

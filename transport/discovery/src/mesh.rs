@@ -171,8 +171,4 @@ impl Follower for NodeListener {
     fn lacks(&self, _: &NodeInstance) -> bool {
         false
     }
-
-    fn wakes_waiters(&self) -> bool {
-        true
-    }
 }

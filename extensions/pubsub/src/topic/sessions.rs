@@ -39,8 +39,4 @@ impl Follower for Sessions {
     fn lacks(&self, _: &NodeInstance) -> bool {
         false
     }
-
-    fn wakes_waiters(&self) -> bool {
-        true
-    }
 }

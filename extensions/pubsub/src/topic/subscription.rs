@@ -67,7 +67,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Subscription<T> {
     pub async fn ready(&self) {
         let driver = &self.topic.driver;
         let end = driver.now() + READY_WAIT_MAX;
-        Services::of(driver.node()).known().await;
+        Services::of(driver.node()).until_announced().await;
         let is_over =
             || driver.read(|state| state.is_known(self.position)) || driver.check_open().is_err();
         driver.node().state_waiters().within(end.saturating_sub(driver.now()), is_over).await;

@@ -27,8 +27,4 @@ impl Follower for DeathListener {
     fn lacks(&self, _: &NodeInstance) -> bool {
         false
     }
-
-    fn wakes_waiters(&self) -> bool {
-        true
-    }
 }

@@ -62,15 +62,6 @@ async fn a_wait_ends_exactly_at_its_deadline_even_if_a_change_moves_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_wakes_nobody_is_found_once_polling_is_enabled() {
-    let node = node();
-    let waiters = node.state_waiters();
-    let holds_at = Instant::now() + millis(8000);
-    let wait = waiters.until(|| Instant::now() >= holds_at);
-    assert!(time_of(wait, || waiters.enable_polling()).await <= millis(8000) + POLL_INTERVAL);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_condition_that_already_holds_leaves_nothing_to_wake() {
     let node = node();
     node.state_waiters().until(|| true).await;
