@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use super::nesting::LEVELS_MAX;
 use super::{Refused, WireError, append_observed, by_name, context, put_varint, take_fixed};
 use crate::codec::envelope::{Envelope, SHARED_BYTES_MIN};
-use crate::codec::round_trip::{RoundTrip, Sent};
+use crate::codec::round_trip::RoundTrip;
 
 /// Appends one argument.
 ///
@@ -42,12 +42,7 @@ pub(crate) fn append_checked<T: Serialize + DeserializeOwned + 'static>(
     value: &T,
     out: &mut Envelope,
 ) -> Result<(), WireError> {
-    let mut is_marked = false;
-    append_by(value, out, |value, out| {
-        trip.append(value, out).map(|form| is_marked = form == Sent::Marked)
-    })?;
-    out.has_marked_value |= is_marked;
-    Ok(())
+    append_by(value, out, |value, out| trip.append(value, out))
 }
 
 #[inline]

@@ -8,7 +8,7 @@ const FINGERPRINT: u8 = 27;
 
 /// A hash of 8 bytes over all fields of a method's arguments and reply.
 ///
-/// It is empty if the key covers all fields, if the actor is written by hand, or if the peer is an earlier build.
+/// It is empty if the key covers all fields, or if the actor is written by hand.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Check<'a>(pub &'a [u8]);
 

@@ -41,8 +41,6 @@ pub struct Envelope {
     is_owed: bool,
     /// See [`Envelope::is_background`].
     is_background: bool,
-    /// Whether it has a value that only some peers can read: see `wire::by_name`.
-    pub(crate) has_marked_value: bool,
 }
 
 /// Memory that belongs to the program. Dropping it may run the program's code.
@@ -223,7 +221,6 @@ impl Envelope {
         self.is_request = false;
         self.is_owed = false;
         self.is_background = false;
-        self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();
         }

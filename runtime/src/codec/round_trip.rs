@@ -28,13 +28,6 @@ use crate::panics::catch_panic;
 #[derive(Debug, Default)]
 pub struct RoundTrip(OnceLock<Verdict>);
 
-/// The form in which a value was encoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sent {
-    Positional,
-    Marked,
-}
-
 #[derive(Debug)]
 enum Verdict {
     /// All values survive.
@@ -128,14 +121,14 @@ impl RoundTrip {
         &self,
         value: &T,
         out: &mut Vec<u8>,
-    ) -> Result<Sent, Refused> {
+    ) -> Result<(), Refused> {
         let begins = out.len();
         let appended = match self.0.get() {
             Some(Verdict::Always) => codec::append_observed(value, out, (), UNCHECKED_LEVELS_MAX),
             _ => self.append_verified(value, &Constructors::of::<T>(), UNCHECKED_LEVELS_MAX, out),
         };
         if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
-            return Ok(Sent::Positional);
+            return Ok(());
         }
 
         out.truncate(begins);
@@ -152,19 +145,19 @@ impl RoundTrip {
         constructors: &Constructors,
         out: &mut Vec<u8>,
         append_marked: AppendMarked<'_>,
-    ) -> Result<Sent, Refused> {
+    ) -> Result<(), Refused> {
         if refused.as_ref().is_some_and(Refused::is_too_deep) {
             let begins = out.len();
             refused = match self.append_verified(value, constructors, LEVELS_MAX, out) {
                 Ok(()) if !out.get(begins..).is_some_and(by_name::is_marked) => {
-                    return Ok(Sent::Positional);
+                    return Ok(());
                 }
                 Err(refused) if refused.is_too_deep() => return Err(refused),
                 other => other.err(),
             };
             out.truncate(begins);
         }
-        append_marked(refused, out).map(|()| Sent::Marked)
+        append_marked(refused, out)
     }
 
     fn append_verified(
@@ -230,7 +223,7 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     let mut why = None;
     let unknown = RoundTrip::new();
     let encoded = codec::encoded(|| {
-        trip.unwrap_or(&unknown).append(value, &mut bytes).map(drop).map_err(|refused| {
+        trip.unwrap_or(&unknown).append(value, &mut bytes).map_err(|refused| {
             why = Some(refused.to_string());
             refused.into()
         })

@@ -25,7 +25,7 @@ impl Recorder {
         let peer = Arc::new(Peer::unbound(instance));
         let recorder = Arc::new(Self(Mutex::new(Vec::new())));
         let outlet = Arc::clone(&recorder) as Arc<dyn Outlet>;
-        peer.install_session(Session::new(outlet, PeerSchemas::new(Schemas::default(), None)));
+        peer.install_session(Session::new(outlet, PeerSchemas::new(Schemas::default(), &[])));
         (peer, recorder)
     }
 

@@ -159,7 +159,7 @@ mod tests {
     use crate::node::types::{PeerSchemas, Schemas};
 
     fn read(names: impl IntoIterator<Item = String>) -> PeerSchemas {
-        PeerSchemas::new(Schemas { types: names.into_iter().collect(), ..Schemas::default() }, None)
+        PeerSchemas::new(Schemas { types: names.into_iter().collect(), ..Schemas::default() }, &[])
     }
 
     #[test]

@@ -152,25 +152,11 @@ pub(crate) struct Bridge {
 
 impl Bridge {
     pub(crate) fn between(a: &Node, b: &Node) -> Self {
-        Self::greeted(a, b, |_| {})
-    }
-
-    /// Like [`Bridge::between`], but neither node announces this capability.
-    pub(crate) fn without(capability: &str, a: &Node, b: &Node) -> Self {
-        Self::greeted(a, b, |greeting| {
-            let found =
-                greeting.windows(capability.len()).position(|it| it == capability.as_bytes());
-            greeting[found.unwrap() + 1] = b'_';
-        })
-    }
-
-    fn greeted(a: &Node, b: &Node, edit: impl Fn(&mut [u8])) -> Self {
         let directions = [Arc::new(Direction::default()), Arc::new(Direction::default())];
         // Envelopes that were buffered for the session are sent immediately, before the other end exists.
         directions.iter().for_each(|direction| direction.permit(Some(0)));
         let up = |here: &Node, there: &Node, direction: &Arc<Direction>| {
-            let mut greeting = there.ingress().greeting_with_checks();
-            edit(&mut greeting);
+            let greeting = there.ingress().greeting();
             let info = SessionInfo { peer: there.instance().clone(), hidden: false, greeting };
             Arc::new(
                 here.ingress().session_up(info, Arc::clone(direction) as Arc<dyn Outlet>).unwrap(),

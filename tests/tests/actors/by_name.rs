@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use starlings_runtime::{CallError, Items, Node, Pid, SpawnError, actor, encode_cast, remote};
+use starlings_runtime::{CallError, Items, Node, Pid, actor, encode_cast, remote};
 
 use crate::bridge::Bridge;
 use crate::fixture::{node, parts};
@@ -81,20 +81,6 @@ async fn other_values_keep_their_bytes_unless_they_look_like_one_with_names() {
     let mut lookalike = [0; 32];
     lookalike[..29].copy_from_slice(&bytes(None));
     assert_eq!(echo.raw(lookalike).await, Ok(lookalike));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_node_without_the_feature_is_sent_no_such_value() {
-    let (a, b) = (node("a@h"), host());
-    let _bridge = Bridge::without(".named-values", &a, &b);
-    let spawned = a.on(b.name()).spawn::<Echo>(Value::Null).await;
-    assert!(
-        matches!(spawned, Err(SpawnError::BadArguments(it)) if it.contains("b@h was built without"))
-    );
-    let echo = a.pid::<Echo>(b.spawn::<Echo>(Value::Null).await.unwrap().any());
-    let error = echo.note(Receipt { note: None, count: 1 }).unwrap_err();
-    assert!(error.to_string().contains("b@h was built without"), "{error}");
-    assert_eq!(echo.raw([1; 32]).await, Ok([1; 32]));
 }
 
 macro_rules! release {

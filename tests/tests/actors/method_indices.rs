@@ -280,8 +280,8 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ]
     .concat();
     let types = [&marks[..], &[12], b"fuzz.counter"].concat();
-    assert_eq!(greeting, [&types, &[4][..], &keys].concat());
-    assert_eq!(ingress.greeting_with_checks(), [&greeting[..], &[4, 0, 0, 0, 0]].concat());
+    let checks = [4, 0, 0, 0, 0];
+    assert_eq!(greeting, [&types, &[4][..], &keys, &checks].concat());
 }
 
 #[tokio::test(start_paused = true)]
@@ -293,7 +293,7 @@ async fn a_check_in_the_wrong_place_is_a_violation() {
         let violation = a.ingress().session_up(info, Arc::<Kept>::default()).unwrap_err();
         assert!(violation.0.starts_with("bad greeting"), "{violation}");
     }
-    let (session, _) = session_with(&a, &b, b.ingress().greeting_with_checks());
+    let (session, _) = session_with(&a, &b, b.ingress().greeting());
     // A check on its own, a check before a kill, and two checks before a cast.
     for envelope in [&[27][..], &[27, 1, 7, 12, 9], &[27, 1, 7, 27, 1, 7, 0, 9, 1]] {
         assert!(session.deliver(envelope).is_err(), "{envelope:?}");

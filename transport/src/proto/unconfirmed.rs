@@ -6,8 +6,7 @@
 //! acknowledged all frames.
 //!
 //! Comparing counts after a reconnect would be exact, but says nothing during a partition or after a crash. Periodic
-//! flushes would keep idle sessions open, and could not confirm the last casts before a goodbye. A session of an
-//! earlier version counts nothing, because its only bound is every cast that it ever carried.
+//! flushes would keep idle sessions open, and could not confirm the last casts before a goodbye.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The messages with which two ends agree to close a session that neither needs. From version 4 on.
+//! The messages with which two ends agree to close a session that neither needs.
 
 use serde::{Deserialize, Serialize};
 

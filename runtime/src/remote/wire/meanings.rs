@@ -1,4 +1,4 @@
-//! The fields of headers in which some values have a second meaning, because older peers lack a header for it.
+//! The fields of headers in which some values have a second meaning, because nodes of 0.1.8 lack a header for it.
 //!
 //! Only this file knows those values. The rest of the runtime uses the enums.
 
@@ -13,7 +13,7 @@ pub(crate) enum DrainRequest {
     /// Follows `Begin`: stop waiting for pending replies and continuations.
     SkipReplies,
     /// Sent by an `interop::owning_ref`. As in ractor, the actor handles its queued messages, and waits for nothing else.
-    /// A node of release 0.1.6, or one without the feature, begins an ordinary drain.
+    /// A node without the feature begins an ordinary drain.
     #[cfg(feature = "ractor")]
     FromOwningRef,
 }

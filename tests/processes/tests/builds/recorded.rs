@@ -72,7 +72,8 @@ fn view(node: &Node, without: &Node) -> BTreeSet<String> {
 
 /// The methods that a greeting lists.
 fn methods(greeting: &[u8]) -> Vec<[u8; 8]> {
-    decode::<(Vec<String>, Vec<[u8; 8]>)>(greeting).unwrap().1
+    // The checks that follow the keys are missing in the oldest recordings.
+    postcard::take_from_bytes::<(Vec<String>, Vec<[u8; 8]>)>(greeting).unwrap().0.1
 }
 
 /// The messages that a node of an earlier build sent.

@@ -1,7 +1,7 @@
 //! Finds the lanes that need a heartbeat because they are quiet.
 //!
 //! Proxies, load balancers and NATs close or forget a connection that carries nothing, and most of them ignore the probes of the
-//! kernel. Every version of the protocol accepts an empty heartbeat on every lane, and counts it as a frame.
+//! kernel. A peer accepts an empty heartbeat on every lane, and counts it as a frame.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use starlings_runtime::{ConnectError, DownReason};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout};
 
-use super::raw_peer::{dialler, ends, join, join_as, raw, session};
+use super::raw_peer::{BULK_LANE, LANES, dialler, ends, join, join_as, raw, session};
 use crate::cookie::Cookie;
 use crate::frame::{FRAME_BYTES_MAX, PACKED, header, put_envelope};
 use crate::greet::{self, Expect, HANDSHAKE_BYTES_MAX, HANDSHAKE_TIMEOUT};
@@ -15,8 +15,7 @@ use crate::pack::CAN_PACK;
 use crate::testing::{Event, Net, Node, test_on_each_net};
 use crate::transport::TransportConfig;
 use crate::wire::{
-    self, Fragment, FragmentStart, FrameKind, Handshake, LANES_MIN, Opening, Refusal, VERSION_MAX,
-    VERSION_MIN,
+    self, Fragment, FragmentStart, FrameKind, Handshake, Opening, Refusal, VERSION_MAX, VERSION_MIN,
 };
 
 mod envelopes;
@@ -70,7 +69,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
         }
     };
     // Each case has the reason for the close, the lane, and what the peer sends on that lane.
-    let cases: [(&str, u8, Vec<u8>); 27] = [
+    let cases: [(&str, u8, Vec<u8>); 28] = [
         (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
             packs(
@@ -82,7 +81,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
         ("a frame of 131078 bytes exceeds the size limit", 1, too_large.to_le_bytes().to_vec()),
         ("a frame of 4294967295 bytes exceeds the size limit", 0, vec![0xff; 4]),
         ("a frame of 4294967295 bytes exceeds the size limit", 1, vec![0xff; 4]),
-        ("a frame of 4294967295 bytes exceeds the size limit", 2, vec![0xff; 4]),
+        ("a frame of 4294967295 bytes exceeds the size limit", BULK_LANE, vec![0xff; 4]),
         ("a frame of 0 bytes is shorter than its header", 1, vec![0; 4]),
         ("unknown frame kind 77", 1, unknown),
         ("received frame 1, but expected frame 0", 1, envelopes(1, &[b"x"])),
@@ -98,22 +97,26 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
             frame(0, FrameKind::Envelopes, &[0xff; 9]),
         ),
         ("frame type Envelopes is not allowed on connection 0 of the session", 0, envelope()),
-        ("frame type Envelopes is not allowed on connection 2 of the session", 2, envelope()),
+        (
+            "frame type Envelopes is not allowed on connection 3 of the session",
+            BULK_LANE,
+            envelope(),
+        ),
         (
             "frame type Fragment is not allowed on connection 1 of the session",
             1,
             fragment(0, 0, Some(1), b"x"),
         ),
-        ("the bytes end before the value does", 2, frame(0, FrameKind::Fragment, b"")),
-        ("a fragment of message 0 is out of order", 2, fragment(0, 0, None, b"x")),
+        ("the bytes end before the value does", BULK_LANE, frame(0, FrameKind::Fragment, b"")),
+        ("a fragment of message 0 is out of order", BULK_LANE, fragment(0, 0, None, b"x")),
         (
             "a message of 4294967295 bytes exceeds the size limit",
-            2,
+            BULK_LANE,
             fragment(0, 0, Some(u32::MAX), b"x"),
         ),
         (
             "a fragment of message 0 is empty, or longer than the rest of the message",
-            2,
+            BULK_LANE,
             fragment(0, 0, Some(1), b"xx"),
         ),
         (
@@ -127,7 +130,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
             frame(0, FrameKind::Delivered, &[0]),
         ),
         (
-            "an acknowledgement is not allowed in protocol version 6",
+            "an acknowledgement must have 2 frame counts, but the peer sent 1",
             0,
             frame(0, FrameKind::Heartbeat, &[1, 0]),
         ),
@@ -135,6 +138,11 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
             "an acknowledgement is not allowed on connection 1 of the session",
             1,
             frame(0, FrameKind::Heartbeat, &[1, 0]),
+        ),
+        (
+            "frame type Receiving is not allowed in protocol version 10",
+            0,
+            frame(0, FrameKind::Receiving, b""),
         ),
         (
             "frame type Idle is not allowed on connection 1 of the session",
@@ -305,7 +313,7 @@ async fn session_that_is_never_completed_is_given_up() {
     let mut control = join(&net, &a, b"secret", 0).await.unwrap();
     ends(&mut control).await;
     let lanes = session(&net, &a).await;
-    assert_eq!(lanes.len(), usize::from(LANES_MIN));
+    assert_eq!(lanes.len(), usize::from(LANES));
     a.sees("the whole one", |events| {
         events.iter().filter(|event| matches!(event, Event::Up(_))).count() == 2
     })
@@ -325,7 +333,7 @@ async fn peer_that_lost_its_session_gets_another_at_once(net: Net) {
     let refused = join_as(&net, &a, dialler(b"secret", 2, None, 0, true)).await.err();
     assert_eq!(refused, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
     let mut second = Vec::new();
-    for lane in 0..LANES_MIN {
+    for lane in 0..LANES {
         let dialler = dialler(b"secret", 2, Some(1), lane, true);
         second.push(join_as(&net, &a, dialler).await.unwrap());
     }

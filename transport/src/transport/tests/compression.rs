@@ -4,12 +4,12 @@ use starlings_runtime::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-use super::raw_peer::{dialler, join_as};
+use super::raw_peer::{BULK_LANE, LANES, dialler, join_as};
 use crate::frame::{HEADER_BYTES, PACKED, header, put_envelope};
 use crate::pack::{CAN_PACK, Compress, unpack};
 use crate::pipe::Connection;
 use crate::testing::{DEADLINE, Net, Node};
-use crate::wire::{FrameKind, LANES_MIN};
+use crate::wire::FrameKind;
 
 /// The kind and the body of the next frame that is not a heartbeat.
 async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
@@ -47,7 +47,7 @@ async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
             let net = Net::memory();
             let a = Node::start_as(&net, "a", 1, |config, _| config.compress = compress).await;
             let mut lanes = Vec::new();
-            for lane in 0..LANES_MIN {
+            for lane in 0..LANES {
                 let dialler = dialler(b"secret", 1, None, lane, unpacks);
                 lanes.push(join_as(&net, &a, dialler).await.unwrap());
             }
@@ -55,7 +55,8 @@ async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
             a.sees("the session", |events| !events.is_empty()).await;
             for (message, packs) in [&short, &fits, &long].into_iter().zip(packs) {
                 a.runtime.send_to(&raw, message).unwrap();
-                let lane = &mut lanes[if message.len() > 64 << 10 { 2 } else { 1 }];
+                let lane =
+                    &mut lanes[if message.len() > 64 << 10 { usize::from(BULK_LANE) } else { 1 }];
                 let (kind, body) = next(lane).await;
                 let is_packed = kind & PACKED != 0;
                 assert_eq!(is_packed, packs && unpacks && CAN_PACK, "{compress:?} {unpacks}");

@@ -14,8 +14,8 @@ use crate::proto::session::{
     self, Ending, Facts, IdleRules, PathEvent, PathRules, RESUME_PATIENCE_DEFAULT, Sequence,
 };
 use crate::wire::{
-    After, CONTROL_LANE, FrameKind, Goodbye, Handshake, Hello, Idle, NewPulse, Opening, Pulse,
-    RESUME_SINCE, SocketEnds, Versions, service_lanes,
+    After, CONTROL_LANE, Goodbye, Handshake, Hello, Idle, NewPulse, Opening, Pulse, SERVICE_LANES,
+    SESSION_VERSION_MIN, SocketEnds, Versions,
 };
 
 mod paths;
@@ -211,7 +211,7 @@ pub(crate) struct Node {
     /// The messages that have arrived on parked connections, and on those of incomplete paths.
     unread: BTreeMap<ConnectionId, Vec<Arrival>>,
     /// The negotiated version and heartbeat settings of each session that is being opened.
-    agreed: BTreeMap<ParkKey, (u16, [Pulse; 2])>,
+    agreed: BTreeMap<ParkKey, [Pulse; 2]>,
     live: BTreeMap<NodeId, Live>,
     /// The envelopes that wait for a new session, for peers whose last session was closed as idle.
     kept: BTreeMap<NodeId, (NodeInstance, Vec<Envelope>)>,
@@ -235,7 +235,7 @@ impl Node {
     pub(crate) fn new(me: NodeInstance, mut random: Random, first: ConnectionId) -> Self {
         let pulse = any_pulse(&mut random);
         let versions = match random.chance(100) {
-            true => Versions::up_to(3).unwrap(),
+            true => Versions { max: SESSION_VERSION_MIN, ..Versions::ALL },
             false => Versions::ALL,
         };
         let (shortest, longest) = (Duration::from_millis(100), Duration::from_millis(1000));
@@ -432,8 +432,7 @@ impl Node {
                 };
                 self.pending.remove(&connection);
                 // Keep the control lane's agreement, which both ends share.
-                let agreed = (agreement.version, agreement.pulses);
-                self.agreed.entry((node.clone(), key)).or_insert(agreed);
+                self.agreed.entry((node.clone(), key)).or_insert(agreement.pulses);
                 let parked = self.parked.entry((node, key)).or_default();
                 parked.insert(lane, connection);
                 self.unread.insert(connection, Vec::new());
@@ -552,16 +551,14 @@ impl Node {
         let parked = self.parked.remove(&(peer.node.clone(), key)).unwrap();
         let lane = |connection: &ConnectionId| Lane { connection: *connection, ..Lane::default() };
         let node = peer.node.clone();
-        let (version, pulses) = self.agreed.remove(&(node.clone(), key)).unwrap();
-        let lanes = LANES + service_lanes(version);
+        let pulses = self.agreed.remove(&(node.clone(), key)).unwrap();
+        let lanes = LANES + SERVICE_LANES;
         assert_eq!(parked.len(), usize::from(lanes), "a session is up without its lanes");
-        let mut state = session::State::new(self.now, lanes, pulses).in_version(version);
         let is_dialler = key.side == Side::Dialled;
-        if version >= FrameKind::Idle.since() {
-            state = state.with_idle(IdleRules { after: self.close_idle, is_dialler });
-        }
+        let idle = IdleRules { after: self.close_idle, is_dialler };
+        let mut state = session::State::new(self.now, lanes, pulses).with_idle(idle);
         // The id stands for the settings of both ends, which may have turned resuming off.
-        let can_resume = version >= RESUME_SINCE && !key.id.is_multiple_of(4);
+        let can_resume = !key.id.is_multiple_of(4);
         if can_resume {
             let patience = self.patience;
             state = state.with_paths(PathRules { is_dialler, patience, starts_on_detour: false });

@@ -97,9 +97,11 @@ async fn lane_that_is_there_is_not_let_in_again(net: Net) {
         again, unknown,
         "a duplicate lane is refused while the session is being established"
     );
-    lanes.push(join(&net, &a, b"secret", 2).await.unwrap());
+    for lane in 2..LANES {
+        lanes.push(join(&net, &a, b"secret", lane).await.unwrap());
+    }
     comes(&a, &mut lanes[1], 0, b"first").await;
-    for lane in [1, 2] {
+    for lane in 1..LANES {
         assert_eq!(
             join(&net, &a, b"secret", lane).await.err(),
             unknown,
@@ -108,7 +110,7 @@ async fn lane_that_is_there_is_not_let_in_again(net: Net) {
     }
     let control = join(&net, &a, b"secret", 0).await.err();
     assert_eq!(control, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
-    let beyond = join(&net, &a, b"secret", LANES_MIN).await;
+    let beyond = join(&net, &a, b"secret", LANES).await;
     assert!(beyond.is_err(), "a lane that the session does not have is refused");
     comes(&a, &mut lanes[1], 1, b"second").await;
     assert_eq!(of_raw(&a).len(), 3, "{:?}", a.events());
@@ -150,7 +152,7 @@ test_on_each_net!(handshake_that_is_played_again_is_refused);
 async fn handshake_that_is_played_again_is_refused(net: Net) {
     let (a, b) = bystanders(&net).await;
     let mut lanes = Vec::new();
-    for lane in 0..LANES_MIN {
+    for lane in 0..LANES {
         let dialled = Dialled::begin(&net, &a, 1, None, lane).await.whole().await;
         lanes.push(dialled.unwrap_or_else(|refused| panic!("{refused:?}")));
     }
