@@ -169,13 +169,11 @@ impl Sender<'_> {
         }
         let existing =
             self.outgoing_syncs.by_peer.remove(from).filter(|sync| sync.copy == ask.copy);
-        // For a receiver of the first release, a sync that this replica does not know starts from the beginning.
-        let after = ask.after.filter(|_| existing.is_some() || more.is_any);
         self.outgoing_syncs.answered += 1;
         let mut sync = existing.unwrap_or_else(|| OutgoingSync {
             copy: ask.copy,
             answer: self.outgoing_syncs.answered,
-            start: after,
+            start: ask.after,
             has,
             seen: self.context.seen(),
             ahead: self.context.ahead().clone(),
@@ -187,7 +185,7 @@ impl Sender<'_> {
             parts: parts_at_once(more.keys),
             readers: Readers::with_growing_windows(),
         });
-        sync.readers.add(from.clone(), after);
+        sync.readers.add(from.clone(), ask.after);
         self.outgoing_syncs.by_peer.insert(from.clone(), sync);
         self.serve(now, from, outbox);
         Some(())

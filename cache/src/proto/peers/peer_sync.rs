@@ -1,7 +1,12 @@
-//! The progress of synchronization with each peer since the two replicas met.
+//! The initial exchange with each peer: whether this replica has caught up with the peer, and the peer with this replica.
 //!
-//! When two replicas meet, each reports what it has, and later whether it has received all that the other one had.
-//! Retired replicas are not listed, unless their digests differ, in which case each side sends all of them.
+//! Two replicas *meet* when one first hears from the other in a session, or after the other has reopened the cache. Then:
+//!
+//! 1. Each reports the operations that it has. That report becomes the other's *goal*.
+//! 2. Reports leave out retired replicas, and carry only a digest of them. If the digests differ, each side sends its list.
+//! 3. A replica that has the peer's retired replicas and has reached its goal has caught up, and reports that.
+//!
+//! A peer that is lost before this replica has caught up is still awaited for [`LOST_WAIT_MAX`].
 
 use std::time::Duration;
 
@@ -16,149 +21,191 @@ use crate::proto::wire::{Met, MoreHave};
 
 /// How long to wait for a lost peer that may never return: for its data, and with eviction. 10 s is enough, since a broken
 /// session is re-established within a few seconds.
-pub(super) const MISSED_MAX: Duration = Duration::from_secs(10);
+pub(super) const LOST_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The progress of synchronization with one peer since the two replicas met.
+/// The state of the initial exchange with one peer.
 #[derive(Debug, Default)]
 pub(super) struct PeerSync {
     /// The operations that the peer had when they met, or when it heard that this replica had finished its first copy.
+    /// `None` until a complete report has arrived.
     pub(super) goal: Option<Vector>,
-    /// If the peer was lost before all of `goal` had arrived, the time until which it is waited for.
-    missed_until: Option<Duration>,
-    /// Whether the peer was told that all of `goal` has arrived.
-    pub(super) is_told: bool,
-    /// Whether the peer has all that this replica had, or `None` if it has not reported that.
-    has_met: Option<bool>,
-    /// Whether the peer is to be sent the full list of retired replicas.
-    pub(super) wants_past: bool,
     /// Whether all of the peer's retired replicas are known here.
-    knows_past: bool,
-    /// When to ask the peer for them, if it has not sent them by then.
-    ask_at: Duration,
+    pub(super) has_retired_list: bool,
+    /// When to ask the peer again for the goal and its retired replicas, if one of them is still missing then.
+    ask_again_at: Duration,
+    /// What this replica last reported to the peer of its own progress.
+    pub(super) own_progress: CatchUp,
+    /// What the peer last reported of its progress.
+    peer_progress: CatchUp,
+    /// Whether the next report to the peer must list all retired replicas.
+    pub(super) is_retired_list_due: bool,
+    /// If the peer was lost too early, the time until which it is still awaited.
+    awaited_until: Option<Duration>,
+}
+
+/// Whether one replica has everything that the other had when they met.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum CatchUp {
+    #[default]
+    Unreported,
+    CatchingUp,
+    CaughtUp,
+}
+
+impl CatchUp {
+    /// Decodes a report about the replica with this [`start`](crate::proto::replicas::ReplicaId::start).
+    const fn of(met: Met, start: u64) -> Self {
+        match met {
+            Met::Unsaid => Self::Unreported,
+            Met::All(reported) if reported == start => Self::CaughtUp,
+            // To have caught up with an earlier opening of this cache says nothing about the current one.
+            Met::All(_) | Met::NotYet => Self::CatchingUp,
+        }
+    }
 }
 
 impl PeerSync {
-    /// Whether the peer was lost a moment ago, before all its data had arrived.
-    pub(super) const fn is_missed(&self) -> bool {
-        self.missed_until.is_some()
-    }
-
-    /// Whether all of the peer's retired replicas are known here.
-    pub(super) const fn knows_past(&self) -> bool {
-        self.knows_past
+    /// Whether the peer was lost a moment ago, and this replica still waits for its return.
+    pub(super) const fn is_awaited_after_loss(&self) -> bool {
+        self.awaited_until.is_some()
     }
 
     /// Whether the peer has said that it lacks some of what this replica had when they met.
-    pub(super) fn is_catching_up(&self) -> bool {
-        self.has_met == Some(false)
+    pub(super) fn is_peer_catching_up(&self) -> bool {
+        self.peer_progress == CatchUp::CatchingUp
     }
 
-    /// Whether it is time to ask the peer again for its state and its retired replicas, since its answer may have been
-    /// lost.
-    pub(super) fn asks_again(&mut self, now: Duration) -> bool {
-        let asks = !(self.knows_past && self.goal.is_some()) && self.ask_at <= now;
-        if asks {
-            self.ask_at = now + RetryPolicy::BACKGROUND.first;
+    /// Whether it is time to ask the peer again, since its answer may have been lost. If so, restarts that timer.
+    pub(super) fn take_due_request(&mut self, now: Duration) -> bool {
+        let has_answered = self.has_retired_list && self.goal.is_some();
+        if has_answered || now < self.ask_again_at {
+            return false;
         }
-        asks
+
+        self.ask_again_at = now + RetryPolicy::BACKGROUND.first;
+        true
+    }
+
+    /// Records the peer's full list of retired replicas. The first such list extends the goal by their operations.
+    fn on_retired_list(&mut self, retired: &[(u32, u64)]) {
+        if !self.has_retired_list
+            && let Some(goal) = &mut self.goal
+        {
+            goal.raise_all(retired.iter().copied());
+        }
+        self.has_retired_list = true;
     }
 }
 
 impl Peer {
-    /// Whether everything that the peer had when they met has arrived.
+    /// Whether this replica has caught up: everything that the peer had when they met has arrived.
     pub(super) fn has_arrived(&self, context: &CausalContext) -> bool {
+        let Some(goal) = &self.sync.goal else { return false };
         let has = |(local_index, number): (u32, u64)| context.replicas.seen(local_index) >= number;
-        self.sync.knows_past
-            && self.sync.goal.as_ref().is_some_and(|goal| goal.iter().all(has))
-            && (context.is_bounded() || context.missing.is_empty() || !self.may_have_more())
+        let is_searching =
+            !context.is_bounded() && !context.missing.is_empty() && self.may_have_more();
+        self.sync.has_retired_list && !is_searching && goal.iter().all(has)
     }
 }
 
+/// Reports.
 impl Peers {
-    /// Handles a peer's report of its progress since the two met, and of its retired replicas.
-    pub(super) fn on_met(
+    /// Handles what a report says of the initial exchange. `is_meeting` means that one of the two has just met the other.
+    pub(super) fn on_sync_report(
         &mut self,
         now: Duration,
         from: &NodeInstance,
-        is_new: bool,
+        is_meeting: bool,
         more: &MoreHave,
         store: &mut Store,
     ) -> Option<()> {
-        let mut past = Vec::new();
-        for (id, number) in &more.past {
-            if more.is_all_past && store.replicas().lacks(id, *number) {
-                // That replica may have removed writes that are held here, which only a full sync reveals.
-                let local_index = store.replicas_mut().local_index(id)?;
-                let replica = store.replicas_mut().get_mut(local_index)?;
-                if replica.inflow.relay().is_none() {
-                    replica.inflow.on_short(from, *number);
-                }
-                past.push((local_index, *number));
-            } else {
-                past.extend(store.replicas().find(id).map(|local_index| (local_index, *number)));
-            }
-        }
-        let start = store.id().map_or(0, |me| me.start);
-        let is_same = more.past_digest == store.replicas().past_digest();
+        let retired = read_retired(from, more, store)?;
+        let are_retired_equal = more.past_digest == store.replicas().past_digest();
+        let own_start = store.id().map_or(0, |me| me.start);
+
         let Peer { sync, seen, has_left, .. } = self.by_node.get_mut(from)?;
         *has_left |= more.is_leaving;
-        if is_new {
-            sync.ask_at = now + RetryPolicy::BACKGROUND.first;
+        sync.peer_progress = CatchUp::of(more.met, own_start);
+        if is_meeting {
+            sync.ask_again_at = now + RetryPolicy::BACKGROUND.first;
+            sync.is_retired_list_due |= !are_retired_equal;
         }
-        sync.has_met = match more.met {
-            Met::Unsaid => None,
-            Met::NotYet => Some(false),
-            Met::All(of) => Some(of == start),
-        };
-        sync.wants_past |= is_new && !is_same;
-        if more.is_all_past
-            && !sync.knows_past
-            && let Some(goal) = &mut sync.goal
-        {
-            goal.raise_all(past.iter().copied());
+
+        if more.is_all_past {
+            sync.on_retired_list(&retired);
+        } else if are_retired_equal {
+            sync.has_retired_list = true;
         }
-        sync.knows_past |= is_same || more.is_all_past || more.met == Met::Unsaid;
-        seen.raise_all(past);
+        seen.raise_all(retired);
         Some(())
     }
 
-    /// Handles the loss of a peer. If some of its data has not arrived yet, it is waited for briefly.
-    pub(super) fn miss(&mut self, now: Duration, node: &NodeInstance, context: &CausalContext) {
-        // A leaving replica must also wait for peers that lack some of its data.
-        let is_missed = |peer: &Peer| self.leaving.is_some() || !peer.has_arrived(context);
-        let is_missed = self.by_node.get(node).is_some_and(is_missed);
-        if let Some(peer) = self.by_node.get_mut(node) {
-            peer.sync.missed_until = is_missed.then_some(now + MISSED_MAX);
-        }
-    }
-
-    /// Schedules a report to each peer whose initial data has now all arrived.
-    pub(in crate::proto) fn note_met(&mut self, now: Duration, context: &CausalContext) {
-        let is_news = |(_, peer): &(&NodeInstance, &Peer)| {
-            peer.is_known() && !peer.sync.is_told && peer.has_arrived(context)
-        };
-        let news = self.by_node.iter().filter(is_news).map(|(node, _)| node.clone());
-        for node in news.collect::<Vec<_>>() {
-            if let Some(peer) = self.by_node.get_mut(&node) {
+    /// Schedules a report to each peer that does not know yet that this replica has caught up with it.
+    pub(in crate::proto) fn report_caught_up(&mut self, now: Duration, context: &CausalContext) {
+        for peer in self.by_node.values_mut() {
+            let is_reported = peer.sync.own_progress == CatchUp::CaughtUp;
+            if peer.is_known() && !is_reported && peer.has_arrived(context) {
                 peer.schedule_have(now);
             }
         }
+    }
+}
+
+/// Returns the local index and the last number of each retired replica in a report, except for those that need no index here.
+/// Returns `None` if there are too many replicas.
+fn read_retired(
+    from: &NodeInstance,
+    more: &MoreHave,
+    store: &mut Store,
+) -> Option<Vec<(u32, u64)>> {
+    let mut retired = Vec::new();
+    for (id, number) in &more.past {
+        if more.is_all_past && store.replicas().lacks(id, *number) {
+            // That replica may have removed writes that are held here, which only a full sync reveals.
+            let local_index = store.replicas_mut().local_index(id)?;
+            let inflow = &mut store.replicas_mut().get_mut(local_index)?.inflow;
+            if inflow.relay().is_none() {
+                inflow.on_short(from, *number);
+            }
+            retired.push((local_index, *number));
+        } else if let Some(local_index) = store.replicas().find(id) {
+            retired.push((local_index, *number));
+        }
+    }
+    Some(retired)
+}
+
+/// Lost peers.
+impl Peers {
+    /// Starts to wait for the return of a lost peer, if some of its data has not arrived.
+    pub(super) fn await_lost(
+        &mut self,
+        now: Duration,
+        node: &NodeInstance,
+        context: &CausalContext,
+    ) {
+        let Some(peer) = self.by_node.get_mut(node) else { return };
+        // A leaving replica must also wait for peers that lack some of its data.
+        let is_awaited = self.leaving.is_some() || !peer.has_arrived(context);
+        peer.sync.awaited_until = if is_awaited { Some(now + LOST_WAIT_MAX) } else { None };
+    }
+
+    /// When the next wait for a lost peer ends.
+    pub(in crate::proto) fn next_give_up(&self) -> Option<Duration> {
+        self.by_node.values().filter_map(|peer| peer.sync.awaited_until).min()
     }
 
     /// Stops waiting for lost peers whose time is up.
     pub(in crate::proto) fn give_up(&mut self, now: Duration) {
         for peer in self.by_node.values_mut() {
-            peer.sync.missed_until.take_if(|until| *until <= now);
+            peer.sync.awaited_until.take_if(|until| *until <= now);
         }
         self.forget_left();
     }
 
-    /// Forgets the peers that have left, unless their data is still waited for.
+    /// Forgets the disconnected peers that have closed the cache, unless they are still awaited.
     pub(super) fn forget_left(&mut self) {
-        self.by_node.retain(|_, peer| peer.is_up || !peer.has_left || peer.sync.is_missed());
-    }
-
-    pub(in crate::proto) fn next_give_up(&self) -> Option<Duration> {
-        self.by_node.values().filter_map(|peer| peer.sync.missed_until).min()
+        let is_kept = |peer: &Peer| peer.is_served() || peer.sync.is_awaited_after_loss();
+        self.by_node.retain(|_, peer| is_kept(peer));
     }
 }

@@ -113,7 +113,7 @@ impl Writer<'_> {
             let end = member.end().into_iter().chain(own.and_then(Entry::end)).min();
             return Some(Lifetime { period: member.period, end });
         }
-        // All shares come from earlier builds, which name no period. If one has just ended, they are what is left of it.
+        // No share names a period. If one has just ended, they are what is left of it.
         (!self.store.ended_periods.has_any(hash)).then(|| Lifetime::begin(stamp, earliest_end))
     }
 
