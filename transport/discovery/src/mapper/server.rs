@@ -87,7 +87,7 @@ impl Server {
     async fn handle_connection(&self, mut stream: TcpStream, place: &Place) -> io::Result<()> {
         let request = timeout(ANSWER_MAX, receive(&mut stream, REQUEST_BYTES_MAX)).await??;
         let entry = match request {
-            Request::Register(named) => Entry { named, proof: None },
+            Request::Register => return Err(io::ErrorKind::InvalidData.into()),
             Request::Announce(entry) => entry,
             Request::List => return self.list(stream, || Answer::Names(self.named())).await,
             Request::ListProven => {
@@ -97,9 +97,7 @@ impl Server {
         if !entry.is_short() {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        let Some(_registered) = self.register(entry, place) else {
-            return timeout(ANSWER_MAX, send(&mut stream, &Answer::Taken)).await?;
-        };
+        let _registered = self.register(entry, place);
         timeout(ANSWER_MAX, send(&mut stream, &Answer::Registered)).await??;
         // The client sends nothing more, so this waits for the connection to close.
         stream.read_u8().await.map(drop)
@@ -113,42 +111,34 @@ impl Server {
         timeout(ANSWER_MAX, listed).await?
     }
 
-    /// Returns `None` if an entry without a proof asks for a name that another process holds.
-    fn register(&self, entry: Entry, place: &Place) -> Option<RegistrationGuard<'_>> {
+    fn register(&self, entry: Entry, place: &Place) -> RegistrationGuard<'_> {
         let proven = entry.proven(&self.seal);
         let mut names = self.names.lock();
-        let mut same =
-            names.values().filter(|registration| registration.entry.named.node == entry.named.node);
-        if entry.proof.is_none()
-            && same.any(|registration| registration.entry.named.cluster == entry.named.cluster)
-        {
-            return None;
-        }
+        let is_proven_namesake = |other: &Registration| {
+            other.proven.is_some() && other.entry.named.node == entry.named.node
+        };
         // Protect only one connection for each name, so that replayed proofs cannot occupy every slot.
-        if proven.is_some() && !same.any(|registration| registration.proven.is_some()) {
+        if proven.is_some() && !names.values().any(is_proven_namesake) {
             place.prove();
         }
+
         let number = names.last_key_value().map_or(0, |(last, _)| last + 1);
         names.insert(number, Registration { entry, proven });
-        Some(RegistrationGuard(self, number))
+        RegistrationGuard(self, number)
     }
 
     pub(super) fn entries(&self) -> Vec<Entry> {
         self.names.lock().values().map(|registration| registration.entry.clone()).collect()
     }
 
-    /// Lists the names for nodes of the first release, which verify nothing. Among duplicates, it picks the most
-    /// credible entry.
+    /// Lists the names for `starlings names`, which verifies nothing. Among duplicates, it picks the latest proven entry.
     fn named(&self) -> Vec<NamedNode> {
         let names = self.names.lock();
         let mut likeliest = OrdMap::new();
         for registration in names.values() {
             let NamedNode { cluster, node, .. } = &registration.entry.named;
-            let likelihood = |registration: &Registration| {
-                (registration.proven, registration.entry.proof.is_some())
-            };
             let known = likeliest.entry((cluster, node)).or_insert(registration);
-            if likelihood(registration) > likelihood(known) {
+            if registration.proven > known.proven {
                 *known = registration;
             }
         }

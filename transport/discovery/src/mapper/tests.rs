@@ -108,8 +108,12 @@ async fn register(place: SocketAddr, request: Request) -> TcpStream {
     stream
 }
 
-/// Sequence: before a node starts, an unauthenticated client registers the node's name twice: once in the format of the
-/// first release, and once with a MAC made from another cookie.
+const fn unproven(named: NamedNode) -> Request {
+    Request::Announce(Entry { named, proof: None })
+}
+
+/// Sequence: before a node starts, an unauthenticated client registers the node's name twice: once without a
+/// proof, and once with a MAC made from another cookie.
 #[tokio::test]
 #[ignore = "real time"]
 async fn a_name_without_the_cookie_leads_nowhere() {
@@ -121,7 +125,7 @@ async fn a_name_without_the_cookie_leads_nowhere() {
         node: "b@localhost".to_owned(),
         address: "stranger:1".to_owned(),
     };
-    let _plain = register(place, Request::Register(named(1))).await;
+    let _plain = register(place, unproven(named(1))).await;
     let entry = Entry::sealed(named(1), Incarnation(u64::MAX), &cluster(2).1);
     let _sealed = register(place, Request::Announce(entry)).await;
     let asks = asks(place);
@@ -129,16 +133,13 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     assert_eq!(asks.locate(&b).unwrap().await, None);
     let why = asks.explain(&b).await.unwrap();
     assert!(why.contains("not authenticated"), "{why}");
-    let _other = register(
-        place,
-        Request::Register(NamedNode { node: "c@localhost".to_owned(), ..named(2) }),
-    )
-    .await;
+    let _other =
+        register(place, unproven(NamedNode { node: "c@localhost".to_owned(), ..named(2) })).await;
     let why = asks.explain(&node("c", 1).node).await.unwrap();
     assert!(why.contains("the cookies differ"), "{why}");
     let real = start(mapper(place, 1, "b"));
     asks.finds("b", "b:1").await;
-    // The list that nodes of the first release read has the real address too.
+    // The list without proofs has the real address too.
     until_names(place, &["a:1", "b:1", "stranger:1"]).await;
     for task in [serves, real] {
         task.abort();
@@ -178,7 +179,7 @@ async fn a_node_gets_in_when_unauthenticated_connections_fill_the_handshake_limi
     let stranger = |number: u32| {
         let node = format!("{number}@h");
         let address = "x:1".to_owned();
-        register(place, Request::Register(NamedNode { cluster: [9; 16], node, address }))
+        register(place, unproven(NamedNode { cluster: [9; 16], node, address }))
     };
     let known = mapper(place, 1, "b").me().unwrap();
     let _known = register(place, Request::Announce(known.clone())).await;
@@ -227,7 +228,7 @@ async fn of_4096_registrations_of_strangers_few_are_kept_and_no_long_one() {
         let server = Arc::clone(&server);
         async move { server.serve(&listener, PLACES).await }
     });
-    let stranger = |node, address| Request::Register(NamedNode { cluster: [9; 16], node, address });
+    let stranger = |node, address| unproven(NamedNode { cluster: [9; 16], node, address });
     for (name, address) in [(254, 1), (1, 129), (1 << 20, 1)] {
         let long = stranger("n".repeat(name) + "@h", "x".repeat(address));
         assert!(ask(place, &long).await.is_err(), "{name}, {address}");

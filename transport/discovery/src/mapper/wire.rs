@@ -40,7 +40,7 @@ pub struct NamedNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) named: NamedNode,
-    /// `None` for a node of the first release.
+    /// Every node sends one. An entry without it counts as unauthenticated.
     pub(super) proof: Option<Proof>,
 }
 
@@ -81,11 +81,11 @@ fn covered(NamedNode { node, address, .. }: &NamedNode, incarnation: Incarnation
 /// A request to the port mapper. New variants go last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Serve this name until the connection closes. Used by and with nodes of the first release.
-    Register(NamedNode),
+    /// Refused. It keeps the numbers of the other variants.
+    Register,
     /// List all names, without proofs.
     List,
-    /// Like `Register`, but with a proof.
+    /// Serve this name until the connection closes.
     Announce(Entry),
     /// List all names, with their proofs.
     ListProven,
@@ -95,7 +95,7 @@ pub(super) enum Request {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Answer {
     Registered,
-    /// Another process has the name.
+    /// Never sent. It keeps the numbers of the other variants.
     Taken,
     Names(Vec<NamedNode>),
     Entries(Vec<Entry>),
