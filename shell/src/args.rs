@@ -169,9 +169,7 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
     let hidden = mode != "shell" || matches.get_flag("hidden");
     let tables = TablesArgs::read(matches);
     if hidden && tables.voters().is_some() {
-        return Err(
-            "a hidden node cannot share tables: use --tables only with `starlings shell`, and without --hidden",
-        );
+        return Err("a hidden node cannot share tables: use --tables only without --hidden");
     }
     let eval = text(matches, "eval");
     let is_one_shot = !words.is_empty();
@@ -192,7 +190,7 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
         tables,
         observer: text(matches, "observer"),
         hidden,
-        json: matches.get_flag("json"),
+        json: mode != "observe" && matches.get_flag("json"),
         script,
         is_one_shot,
     })
@@ -269,16 +267,17 @@ fn completion_script(matches: &ArgMatches) -> String {
     String::from_utf8_lossy(&script).into_owned()
 }
 
+/// Like `texts` and `path`, it treats an option that the subcommand does not have as not given.
 fn text(matches: &ArgMatches, id: &str) -> Option<String> {
-    matches.get_one(id).cloned()
+    matches.try_get_one(id).ok()?.cloned()
 }
 
 fn texts(matches: &ArgMatches, id: &str) -> Vec<String> {
-    matches.get_many(id).into_iter().flatten().cloned().collect()
+    matches.try_get_many(id).ok().flatten().into_iter().flatten().cloned().collect()
 }
 
 fn path(matches: &ArgMatches, id: &str) -> Option<PathBuf> {
-    matches.get_one::<OsString>(id).map(PathBuf::from)
+    matches.try_get_one::<OsString>(id).ok()?.map(PathBuf::from)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The subcommands and options of the program, with their help.
 //!
-//! Scripts rely on three rules: the last of a repeated option applies, a value of a node's option may begin with `-`, and
-//! `shell`, `attach` and `observe` accept the same options. The help omits an option where it has no use.
+//! Scripts rely on two rules: the last of a repeated option applies, and a value of a node's option may begin with `-`.
 
 use clap::{Arg, ArgAction, ArgGroup, Command, ValueHint, value_parser};
 
@@ -34,7 +33,7 @@ pub(super) fn program() -> Command {
         // The built-in `help` refuses arguments that are not subcommands.
         .disable_help_subcommand(true)
         .subcommands([shell(), attach(), observe(), names(), verify(), restore(), completions()])
-        .subcommand(Command::new("version").about("Print the version").arg(ignored()))
+        .subcommand(Command::new("version").about("Print the version"))
         .subcommand(help())
 }
 
@@ -83,7 +82,7 @@ fn names() -> Command {
         .value_hint(ValueHint::Hostname)
         .default_value("localhost")
         .help("The machine, and the port of its port mapper");
-    Command::new("names").about("List the nodes on a machine").args([host, ignored()])
+    Command::new("names").about("List the nodes on a machine").arg(host)
 }
 
 fn verify() -> Command {
@@ -116,11 +115,11 @@ fn completions() -> Command {
 
 fn help() -> Command {
     let about = Arg::new("subcommand").value_name("SUBCOMMAND").allow_hyphen_values(true);
-    Command::new("help").about("Print this help, or that of a subcommand").args([about, ignored()])
+    Command::new("help").about("Print this help, or that of a subcommand").arg(about)
 }
 
-/// The options of a subcommand that starts a node. Those in `unlisted` are accepted, but left out of the help.
-fn node_options(unlisted: &[&str]) -> impl Iterator<Item = Arg> {
+/// The options of a subcommand that starts a node, without those that it has no use for.
+fn node_options(unused: &[&str]) -> impl Iterator<Item = Arg> {
     let with_values = [
         option("name", "NAME@HOST", "The name of this program's own node [default: random]"),
         option("listen", "HOST:PORT", "The address to listen on [default: 127.0.0.1:0, any free port]"),
@@ -139,10 +138,7 @@ fn node_options(unlisted: &[&str]) -> impl Iterator<Item = Arg> {
     ];
     let flags = [flag("hidden", "Connect without sharing groups, names or caches"), json()];
     let all = with_values.into_iter().map(|option| option.allow_hyphen_values(true)).chain(flags);
-    all.map(|option| {
-        let is_unlisted = unlisted.contains(&option.get_id().as_str());
-        option.hide(is_unlisted)
-    })
+    all.filter(|option| !unused.contains(&option.get_id().as_str()))
 }
 
 fn tables() -> Arg {
@@ -157,11 +153,6 @@ fn json() -> Arg {
 fn backup() -> Arg {
     let backup = Arg::new("backup").value_name("BACKUP").required(true).help("The backup file");
     backup.value_parser(value_parser!(std::ffi::OsString)).value_hint(ValueHint::FilePath)
-}
-
-/// Further arguments, which have no effect.
-fn ignored() -> Arg {
-    Arg::new("ignored").num_args(1..).allow_hyphen_values(true).hide(true)
 }
 
 fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {

@@ -43,27 +43,35 @@ fn options_come_in_both_forms() {
 }
 
 #[test]
-fn every_subcommand_that_starts_a_node_takes_the_released_options_in_their_released_forms() {
+fn options_may_be_repeated_and_their_values_may_begin_with_a_hyphen() {
     let options = "--name x@h --name -a@h --listen -l --connect -b@h --discover -d --discover e --cookie-file -c \
-        --tables-file --json --observer -h --hidden --hidden --json --json --eval old --eval --";
+        --observer -h";
     for mode in ["shell", "attach n@h", "observe"] {
         let args = args(&words(&format!("{mode} {options}")));
         assert_eq!((&*args.name, args.listen.as_deref()), ("-a@h", Some("-l")));
         assert_eq!((args.connect, args.discover), (vec![named("-b@h", None)], words_of("-d e")));
-        assert_eq!(
-            (args.cookie_file, args.tables.file),
-            (Some("-c".into()), Some("--json".into()))
-        );
-        assert_eq!(args.observer.as_deref(), Some("-h"));
-        assert_eq!(args.script.unwrap().concat(), "--");
-        assert!(args.hidden && args.json && !args.is_one_shot);
+        assert_eq!((args.cookie_file, args.observer.as_deref()), (Some("-c".into()), Some("-h")));
     }
+    let line = "shell --name a@h --tables-file --json --hidden --hidden --json --json --eval old --eval --";
+    let shell = args(&words(line));
+    assert_eq!(shell.tables.file, Some("--json".into()));
+    assert_eq!(shell.script.unwrap().concat(), "--");
+    assert!(shell.hidden && shell.json && !shell.is_one_shot);
     assert_eq!(args(&words("attach --json --name a@h n@h")).attach, Some(named("n@h", None)));
     assert!(args(&words("attach n@localhost --name=")).name.starts_with("attach-"));
     assert!(args(&words("shell --name a@h --eval=")).script.is_some());
     assert!(args(&words("shell --name a@h")).script.is_none());
-    for (line, host) in [("names", "localhost"), ("names h:1", "h:1"), ("names h x --json", "h")] {
+    for (line, host) in [("names", "localhost"), ("names h:1", "h:1")] {
         assert_eq!(parsed(&words(line)).unwrap(), Action::Names(host.to_owned()));
+    }
+}
+
+#[test]
+fn an_argument_that_a_subcommand_has_no_use_for_is_refused() {
+    let options =
+        ["attach n@h --hidden", "attach n@h --tables-file f", "observe --connect n@h --json"];
+    for line in ["names h x", "version x", "help me now"].into_iter().chain(options) {
+        assert!(parsed(&words(line)).is_err(), "{line}");
     }
 }
 
@@ -72,12 +80,11 @@ fn words_of(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_version_and_the_help_have_their_released_spellings() {
-    for line in ["-V", "--version", "version", "version x", "shell -V", "attach --version", "-V x"]
-    {
+fn the_version_and_the_help_have_several_spellings() {
+    for line in ["-V", "--version", "version", "shell -V", "attach --version", "-V x"] {
         assert_eq!(printed(line), VERSION, "{line}");
     }
-    for line in ["-h", "help", "help me now", "help --all", "--help shell"] {
+    for line in ["-h", "help", "help me", "help --all", "--help shell"] {
         assert_eq!(printed(line), printed("--help"), "{line}");
     }
 }
@@ -116,7 +123,7 @@ fn what_is_wrong_is_named() {
         ("shell --name a@h b", "'b'"),
         ("shell --name a@h --hidden --tables a@h", "hidden"),
         ("attach", "<NODE>"),
-        ("attach n@h --tables n@h", "hidden"),
+        ("attach n@h --tables n@h", "--tables"),
         ("observe", "--discover"),
         ("sing", "sing"),
         ("", "Usage"),
