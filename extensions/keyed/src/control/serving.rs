@@ -95,7 +95,7 @@ async fn open(node: &Node, key: &KeyAddress) -> Result<(NodeInstance, u64), Decl
     }
 }
 
-/// Every host has all checkpoints, so this works even if the resident's own node is frozen, or runs an earlier release.
+/// Every host has all checkpoints, so this works even if the resident's own node is frozen.
 async fn checkpoint(node: &Node, key: &KeyAddress) -> Result<Option<Encoded>, Declined> {
     declared_residents(node, key)?;
     let mut hosts = service::hosts(node, &key.kind);
@@ -114,11 +114,6 @@ async fn checkpoint(node: &Node, key: &KeyAddress) -> Result<Option<Encoded>, De
                 return Err(Declined::new("NotDeclared", why));
             }
             Ok(LastCheckpoint::Unknown) => {}
-            Err(CallError::BadMessage(_)) => {
-                let host = host.node();
-                let why = format!("{host} runs a release that does not show checkpoints");
-                failure = Declined::new("NotUpgraded", why);
-            }
             Err(error) => {
                 failure = Declined::new(error.kind(), format!("{}: {error}", host.node()));
             }

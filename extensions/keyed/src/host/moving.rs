@@ -44,7 +44,7 @@ struct Note {
     ends_within_ms: Option<u32>,
     /// The serial of the actor, while it still receives the messages of its key.
     settling: Option<u64>,
-    /// Set in the last note about a resident. It follows the other fields, and hosts of 0.1.6 neither send nor read it.
+    /// Set in the last note about a resident. It is encoded after the other fields.
     #[serde(skip)]
     origin: Option<Origin>,
 }

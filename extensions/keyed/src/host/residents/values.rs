@@ -74,7 +74,7 @@ impl Host {
     }
 
     /// Another host has accepted a run for an open shard of this one. The run waits, as for a late instance, until that host
-    /// has given up the shard. The time limit is for a host that is lost meanwhile, or runs 0.1.6.
+    /// has given up the shard. The time limit is for a host that is lost meanwhile.
     pub(super) fn await_rival(&mut self, shard: Shard, key: &Arc<str>, cx: &Cx<Self>) {
         if self.table.life(shard, key).is_none() {
             let on = self.pid.instance().clone();

@@ -167,8 +167,8 @@ impl ShardResidents {
     ) -> Vec<Action> {
         let has_entry = view.record.start.is_some_and(|start| Some(start.run) == finished);
         if has_entry && view.may_remove() {
-            // Hosts of 0.1.6 do not read the mark of a finish, so they must get this removal before the shard.
-            return vec![Action::Remove, Action::ConfirmEnd { instance, finished: None }];
+            // The other hosts have the finish, so the shard need not wait until they have this removal too.
+            return vec![Action::Remove, Action::Ended { instance, end: END_OF_RUN }];
         }
         vec![Action::Ended { instance, end: END_OF_RUN }]
     }
