@@ -108,15 +108,8 @@ pub fn place_on(platform: &Platform, path: &Path) -> io::Result<PathBuf> {
 }
 
 impl Kept {
-    /// Opens the file that a path resolves to, and creates it first if it does not exist.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn open_or_make(path: &Path) -> Result<Self, super::Failure> {
-        Self::open_real(path, &[])
-    }
-
-    /// Like [`Kept::open_or_make`], on the disk of a node that may be simulated. In a new file, the database follows `prefix`.
+    /// Opens the file that a path resolves to, on the disk of a node that may be simulated, and creates it first if it does not
+    /// exist. In a new file, the database follows `prefix`.
     ///
     /// # Errors
     /// Any I/O error.
@@ -371,7 +364,7 @@ mod tests {
     fn a_dropped_file_is_unlocked_while_a_copy_of_its_descriptor_is_open() {
         let path = std::env::temp_dir().join(format!("starlings-kept-{}", std::process::id()));
         let opens = || disk::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
-        let file = Kept::open_or_make(&path).unwrap();
+        let file = Kept::open_real(&path, &[]).unwrap();
         disk::close(disk::open(&file).unwrap());
         let _inherited = file.inner.file.as_ref().unwrap().try_clone().unwrap();
         let opens_while_kept = opens();

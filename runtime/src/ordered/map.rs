@@ -74,11 +74,6 @@ impl<K, V> OrdMap<K, V> {
         if self.len == 0 { None } else { Some(self.remove_at(Place::FIRST)) }
     }
 
-    pub fn last_entry(&mut self) -> Option<OccupiedEntry<'_, K, V>> {
-        let place = self.last_place()?;
-        Some(OccupiedEntry { map: self, place })
-    }
-
     pub fn pop_last(&mut self) -> Option<(K, V)> {
         let place = self.last_place()?;
         Some(self.remove_at(place))

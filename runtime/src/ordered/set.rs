@@ -123,10 +123,6 @@ impl<K: Ord> OrdSet<K> {
     pub fn is_subset(&self, other: &Self) -> bool {
         self.difference(other).next().is_none()
     }
-
-    pub fn is_disjoint(&self, other: &Self) -> bool {
-        self.intersection(other).next().is_none()
-    }
 }
 
 impl<K> IntoIterator for OrdSet<K> {

@@ -112,7 +112,6 @@ fn sets_agree_with_the_standard_set() {
     assert_same!(sets, |set| Vec::from_iter(set.difference(&(5..280).collect()).copied()));
     assert_same!(sets, |set| Vec::from_iter(set.intersection(&(5..60).collect()).copied()));
     assert_same!(sets, |set| [5, 300].map(|end| set.is_subset(&(0..end).collect())));
-    assert_same!(sets, |set| [7, 8].map(|key| set.is_disjoint(&[key].into())));
     assert_same!(sets, |set| format!("{set:?}"));
 }
 

@@ -9,9 +9,17 @@ use tokio::time::{sleep, timeout};
 
 use super::{Membership, MembershipConfig, MembershipError, drive_membership};
 use crate::cookie::Cookie;
-use crate::proto::membership::{Address, Config, DATAGRAM_BYTES_MAX, Input, Output, State};
+use crate::proto::membership::{
+    Address, Config, DATAGRAM_BYTES_MAX, Input, Metrics, Output, State,
+};
 use crate::testing::{DEADLINE, Event, FakeRuntime, Net, Node};
 use starlings_runtime::NodeId;
+
+impl Membership<FakeRuntime> {
+    fn metrics(&self) -> Metrics {
+        self.state.lock().metrics()
+    }
+}
 
 struct Member {
     node: Node,

@@ -38,12 +38,6 @@ impl Handoff {
         !self.state.lock().pending_replies.is_zero()
     }
 
-    /// Whether the actor has taken any message. Valid while the actor is running or being torn down.
-    #[must_use]
-    pub fn has_taken_messages(&self) -> bool {
-        self.taken_messages() > 0
-    }
-
     /// How many messages the actor has taken. Valid while the actor is running or being torn down.
     #[must_use]
     pub fn taken_messages(&self) -> u64 {

@@ -14,7 +14,7 @@ use starlings::until;
 use starlings_fixtures::DEADLINE;
 use starlings_replication::proto::batch;
 use starlings_replication::{Services, ask};
-use starlings_runtime::{NodeInstance, decode};
+use starlings_runtime::NodeInstance;
 
 mod player;
 mod recorder;
