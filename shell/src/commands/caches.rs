@@ -255,5 +255,5 @@ pub(crate) fn to_json(bytes: &[u8]) -> Value {
 }
 
 fn in_hex(bytes: &[u8]) -> Value {
-    json!({ "bytes": bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>() })
+    json!({ "bytes": data_encoding::HEXLOWER.encode(bytes) })
 }

@@ -1,6 +1,6 @@
 //! The tree in which entries, types and values are described. Each node is one line of the lock file.
 
-use std::fmt::Write as _;
+use data_encoding::HEXLOWER_PERMISSIVE;
 
 /// A tuple with at least this many elements of one primitive type is written on a single line.
 const ARRAY_LEN_MIN: usize = 8;
@@ -161,15 +161,9 @@ pub(super) fn escaped(name: &str) -> String {
 }
 
 pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    format!("0x{}", HEXLOWER_PERMISSIVE.encode(bytes))
 }
 
 pub(super) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, rest) = text.strip_prefix("0x")?.as_bytes().as_chunks();
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    let byte = |&[high, low]: &[u8; 2]| u8::try_from(digit(high)? << 4 | digit(low)?).ok();
-    pairs.iter().map(byte).collect::<Option<_>>().filter(|_| rest.is_empty())
+    HEXLOWER_PERMISSIVE.decode(text.strip_prefix("0x")?.as_bytes()).ok()
 }

@@ -81,20 +81,24 @@ impl fmt::Debug for Proxy {
 }
 
 /// Whether this is an interim answer, which another one follows (RFC 9110, 15.2).
-pub(super) fn is_interim(answer: &[u8]) -> bool {
-    answer.starts_with(b"HTTP/1.") && answer.get(8..10) == Some(b" 1")
+fn is_interim(answer: &[u8]) -> bool {
+    matches!(status(answer), Some(100..200))
 }
 
 /// Whether the proxy accepts the connection.
 pub(super) fn check(answer: &[u8]) -> Result<(), String> {
-    let first = answer.split(|&byte| byte == b'\r').next().unwrap_or(&[]);
-    let first = String::from_utf8_lossy(first);
-    let mut words = first.split(' ');
-    let is_http = words.next().is_some_and(|version| version.starts_with("HTTP/1."));
-    match words.next() {
-        Some(status) if is_http && status.len() == 3 && status.starts_with('2') => Ok(()),
-        Some(_) | None => Err(format!("the proxy answered {first:?}")),
+    if matches!(status(answer), Some(200..300)) {
+        return Ok(());
     }
+    let first_line = answer.split(|&byte| byte == b'\r').next().unwrap_or_default();
+    Err(format!("the proxy answered {:?}", String::from_utf8_lossy(first_line)))
+}
+
+/// Parses the status line alone, since no header matters here.
+fn status(answer: &[u8]) -> Option<u16> {
+    let mut response = httparse::Response::new(&mut []);
+    response.parse(answer.split_inclusive(|&byte| byte == b'\n').next()?).ok()?;
+    response.code
 }
 
 /// Reads up to the end of the headers, and no byte more: later bytes come from the other end.
