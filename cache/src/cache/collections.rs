@@ -3,8 +3,8 @@
 //! The key is the name of the collection, a zero byte, and the element. A zero byte within the name is replaced by 0xFF,
 //! which never occurs in UTF-8, so the keys of two collections cannot overlap.
 //!
-//! The entry of a set's element has no value, and its form (type tag) is that of the element. An element that a release
-//! up to 0.1.2 has inserted has the form 0, which is read unchecked.
+//! The entry of a set's element has no value, and its form (type tag) is that of the element. An element with the
+//! form 0 is read unchecked.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -32,7 +32,7 @@ fn prefix(name: &str) -> Vec<u8> {
 ///
 /// An element is identified by its positional encoding on every node, so an enum in it may only gain
 /// variants at the end. [`CacheSet::elements`] and [`CacheSet::contains`] check one variant of each element, and refuse
-/// the element if that variant has moved. They do not check elements that a release up to 0.1.2 inserted. After any
+/// the element if that variant has moved. They do not check elements that were stored without a type tag. After any
 /// other change of such an enum, `insert` and `remove` mistake one variant for another.
 pub struct CacheSet<T> {
     cache: Cache,

@@ -9,7 +9,7 @@
 //! the last milliseconds of that period, and begins a whole new one.
 //!
 //! A count joins the live period with the lowest identity, and takes the earliest end that it knows for that period or
-//! for its own share. Shares of earlier builds expire one by one, and a count joins them only if no period of the key
+//! for its own share. Shares without a period expire one by one, and a count joins them only if no period of the key
 //! is live or has ended lately.
 
 use std::collections::VecDeque;

@@ -55,7 +55,7 @@ pub(crate) struct QueueRows {
     dead: ReservedTable,
 }
 
-/// A row of `specs`. The rows that release 0.1.3 wrote have no names.
+/// A row of `specs`. A row in the shorter format ends before the names.
 #[derive(serde::Deserialize)]
 struct SpecRow {
     spec: Spec,

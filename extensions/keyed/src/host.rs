@@ -52,7 +52,7 @@ use crate::proto::{Order, Refusal, ResidentAnswer, Shard, kind_of, shard_of};
 use crate::routes::Owner;
 use crate::service::{self, Keying};
 use crate::spec::Rules;
-use crate::stats::Stats;
+use crate::stats::HostStats;
 use driving::{Action, Caller, Due};
 use keeping::{Keeping, RecordsChanged, RecordsFetched, RecordsWritten};
 pub(crate) use leaving::Leave;
@@ -203,7 +203,7 @@ impl Host {
         self.service.apply(|state, now, outbox| state.spread(now, &self.kind, outbox));
     }
 
-    /// Returns the host's [`Stats`], encoded.
+    /// Returns the host's [`HostStats`], encoded.
     #[call]
     fn counts(&self) -> Vec<u64> {
         self.stats().encode()
@@ -465,8 +465,8 @@ impl Host {
         u64::try_from(self.service.node().platform().wall_clock().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    fn stats(&self) -> Stats {
-        Stats {
+    fn stats(&self) -> HostStats {
+        HostStats {
             actors: self.table.census.actors as u64,
             values: self.table.values as u64,
             value_bytes: self.table.value_bytes as u64,

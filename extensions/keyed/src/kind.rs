@@ -14,7 +14,7 @@ use crate::host::{Host, HostMethods as _};
 use crate::locator::KeyLocator;
 use crate::proto::{KindInfo, kind_of};
 use crate::service;
-use crate::stats::{HostStats, Stats};
+use crate::stats::HostStats;
 use crate::via::ViaKey;
 
 /// Adds methods to `Node` that reach and inspect the cluster's keyed actors.
@@ -191,7 +191,7 @@ impl KeyedActors for Node {
     }
 
     async fn kind_stats(&self, kind: &str) -> Vec<(NodeId, Result<HostStats, CallError>)> {
-        let stats = |counts: Vec<u64>| Stats::decode(&counts).to_host_stats();
+        let stats = |counts: Vec<u64>| HostStats::decode(&counts);
         let answers = ask_hosts(self, kind, |host| host.counts().send()).await;
         answers.into_iter().map(|(node, counts)| (node, counts.map(stats))).collect()
     }

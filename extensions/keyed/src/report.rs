@@ -12,7 +12,7 @@ use crate::kind::KeyedActors as _;
 use crate::proto::KindInfo;
 use crate::proto::resident::ResidentStatus;
 use crate::service;
-use crate::stats::Stats;
+use crate::stats::HostStats;
 
 const KEYED: &[&str] = &[
     "kind",
@@ -56,7 +56,7 @@ async fn fill(node: Node, mut rows: Rows) -> Rows {
         let Some(info) = kinds.iter().find(|info| info.name == kind.as_str()) else { continue };
         let mut row = placement_cells(info, node.name());
         if let Ok(Ok(counts)) = timeout_at(deadline, counts).await {
-            row.extend(stats_cells(&Stats::decode(&counts)));
+            row.extend(stats_cells(&HostStats::decode(&counts)));
         }
 
         row.resize(KEYED.len() - 1, Cell::Empty);
@@ -111,7 +111,7 @@ fn placement_cells(info: &KindInfo, node: &NodeId) -> Vec<Cell> {
     vec![info.name.as_str().into(), shards.into(), moving.into()]
 }
 
-fn stats_cells(stats: &Stats) -> [Cell; 12] {
+fn stats_cells(stats: &HostStats) -> [Cell; 12] {
     [
         stats.actors,
         stats.starts,

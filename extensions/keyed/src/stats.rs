@@ -1,7 +1,7 @@
 //! The statistics of a host, and the form in which it sends them.
 
 /// Statistics of one keyed actor type (kind) on one node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostStats {
     /// The number of actors, including those that are starting or stopping, and keys whose actor has just failed to start.
@@ -20,37 +20,25 @@ pub struct HostStats {
     pub overruns: u64,
     /// The number of actors that exited with an error or a panic since the kind was declared.
     pub crashes: u64,
+    /// The number of actors that were killed because they did not stop, since the kind was declared.
+    pub kills: u64,
+    /// How often one shard was found to have nearly all actors, since the kind was declared.
+    pub skews: u64,
+    /// The number of instances that were created since the kind was declared, including those whose `init` failed.
+    pub starts: u64,
+    /// The number of actors that were passivated since the kind was declared.
+    pub passivations: u64,
+    /// The number of shards that the node has drained and given up since the kind was declared.
+    pub moves: u64,
 }
 
-/// All that a host counts. [`HostStats`] has the counts that hosts of every release send.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Stats {
-    pub(crate) actors: u64,
-    pub(crate) values: u64,
-    pub(crate) value_bytes: u64,
-    pub(crate) failed_starts: u64,
-    pub(crate) dropped_values: u64,
-    pub(crate) refused: u64,
-    pub(crate) overruns: u64,
-    pub(crate) crashes: u64,
-    /// The actors that the host has killed because they did not stop.
-    pub(crate) kills: u64,
-    /// How often one shard was found to have nearly all actors.
-    pub(crate) skews: u64,
-    /// The instances that the host has created, including those whose `init` failed.
-    pub(crate) starts: u64,
-    pub(crate) passivations: u64,
-    /// The shards that the host has drained and given up.
-    pub(crate) moves: u64,
-}
-
-impl Stats {
+impl HostStats {
     /// Returns a list, because a list can grow without changing the schema of the call that returns it.
     pub(crate) fn encode(mut self) -> Vec<u64> {
         self.in_wire_order().map(|count| *count).into()
     }
 
-    /// Counts that an earlier release does not send are 0, and those that a later release adds are ignored.
+    /// Counts that a host does not send are 0, and those that a later release adds are ignored.
     pub(crate) fn decode(counts: &[u64]) -> Self {
         let mut stats = Self::default();
         for (field, count) in stats.in_wire_order().into_iter().zip(counts) {
@@ -77,19 +65,6 @@ impl Stats {
             &mut self.moves,
         ]
     }
-
-    pub(crate) const fn to_host_stats(self) -> HostStats {
-        HostStats {
-            actors: self.actors,
-            values: self.values,
-            value_bytes: self.value_bytes,
-            failed_starts: self.failed_starts,
-            dropped_values: self.dropped_values,
-            refused: self.refused,
-            overruns: self.overruns,
-            crashes: self.crashes,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -98,7 +73,7 @@ mod tests {
 
     #[test]
     fn counts_keep_their_positions_and_lists_of_other_lengths_are_read() {
-        let stats = Stats {
+        let stats = HostStats {
             actors: 1,
             values: 2,
             value_bytes: 3,
@@ -114,7 +89,10 @@ mod tests {
             moves: 13,
         };
         assert_eq!(stats.encode(), Vec::from_iter(1..=13));
-        assert_eq!(Stats::decode(&Vec::from_iter(1..=20)), stats);
-        assert_eq!(Stats::decode(&[1, 2]), Stats { actors: 1, values: 2, ..Stats::default() });
+        assert_eq!(HostStats::decode(&Vec::from_iter(1..=20)), stats);
+        assert_eq!(
+            HostStats::decode(&[1, 2]),
+            HostStats { actors: 1, values: 2, ..HostStats::default() }
+        );
     }
 }

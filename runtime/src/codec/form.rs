@@ -28,7 +28,7 @@ use crate::panics::catch_panic;
 ///
 /// | form | bytes |
 /// |---|---|
-/// | 0 | postcard without a check: raw bytes, or a value from a build that predates forms |
+/// | 0 | postcard without a check: raw bytes, or a value that was stored without a form |
 /// | [`NAMED_FORM`] | MessagePack with the names of fields and variants |
 /// | with bit 40 set | postcard; the upper 24 bits are a digest of the kinds of its parts, the rest a digest of its variants |
 pub type Form = u64;
@@ -49,7 +49,7 @@ pub(crate) struct Positional {
     pub(crate) strict_form: Form,
     /// With this form, a variant may also be read under another name, unless its own name belongs to another variant.
     pub(crate) tolerant_form: Form,
-    /// Like `tolerant_form`, but only one variant is checked. Release 0.1.2 writes this form.
+    /// Like `tolerant_form`, but only one variant is checked.
     pub(crate) lenient_form: Form,
     /// Whether a part of the value is known to need a self-describing format. An untagged enum cannot be recognized.
     pub(crate) needs_names: bool,

@@ -2,7 +2,7 @@
 //!
 //! A recursive type, such as a tree, is encoded and decoded level by level on the stack. Encoders count the levels, so that
 //! every build accepts the same values. postcard's decoder does not report the depth, but each level reads at least one byte,
-//! and the stack in use can be measured at that moment. It thus also reads the deeper values that earlier releases have stored.
+//! and the stack in use can be measured at that moment. It thus also reads stored values that exceed the limit on levels.
 
 use std::convert::Infallible;
 

@@ -1,14 +1,12 @@
 //! A deadline that can be moved.
 
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::platform::Platform;
 use crate::scheduling::BoxFuture;
-use crate::scheduling::task_or_thread::spawn_boxed;
 
 /// Runs an action once at a given time, unless the alarm is reset first. Drivers use it for the deadline of their state
 /// machine.
@@ -24,16 +22,6 @@ impl Alarm {
         self.set_on_platform(node.platform(), at, ring);
     }
 
-    /// Like [`Alarm::set`], but `ring` runs on the given runtime.
-    pub fn set_on(
-        &self,
-        runtime: &Handle,
-        at: Option<Instant>,
-        ring: impl FnOnce() + Send + 'static,
-    ) {
-        self.replace(at, |at| spawn_boxed(runtime, ring_at(at, Box::new(ring))).abort_handle());
-    }
-
     /// Like [`Alarm::set`], but `ring` runs on the given platform.
     #[doc(hidden)]
     pub fn set_on_platform(
@@ -42,10 +30,6 @@ impl Alarm {
         at: Option<Instant>,
         ring: impl FnOnce() + Send + 'static,
     ) {
-        self.replace(at, |at| platform.spawn(ring_at(at, Box::new(ring))).abort_handle());
-    }
-
-    fn replace(&self, at: Option<Instant>, spawn: impl FnOnce(Instant) -> AbortHandle) {
         let mut set = self.0.lock();
         // An alarm that is due may have fired already, so it is set again even if the time is the same.
         if set.as_ref().map(|(at, _)| *at) == at && at.is_none_or(|at| at > Instant::now()) {
@@ -54,7 +38,7 @@ impl Alarm {
         if let Some((_, task)) = set.take() {
             task.abort();
         }
-        *set = at.map(|at| (at, spawn(at)));
+        *set = at.map(|at| (at, platform.spawn(ring_at(at, Box::new(ring))).abort_handle()));
     }
 }
 
@@ -85,11 +69,11 @@ mod tests {
     /// A supervisor with two deadlines at one instant sets the alarm to that instant again while it handles the first.
     #[tokio::test(start_paused = true)]
     async fn an_alarm_that_has_rung_rings_again_if_it_is_set_to_the_same_time() {
-        let alarm = Alarm::default();
+        let (node, alarm) = (crate::testing::node(), Alarm::default());
         let at = Some(Instant::now() + Duration::from_secs(1));
         for _ in 0..2 {
             let (ring, rung) = oneshot::channel();
-            alarm.set_on(&Handle::current(), at, move || ring.send(()).unwrap());
+            alarm.set(&node, at, move || ring.send(()).unwrap());
             timeout(Duration::from_secs(2), rung).await.unwrap().unwrap();
         }
     }

@@ -1,7 +1,7 @@
 //! How the stored arguments of a job are matched with the parameters of its function, and how they are shown.
 //!
 //! The arguments are stored as `()`, a bare value or a tuple, which every release reads. Their names are stored beside them,
-//! separated by commas. A job that release 0.1.3 stored has no names.
+//! separated by commas. A job in the format without names has none.
 //!
 //! An argument whose name is gone falls back to its position, because renaming a parameter has always been safe. The
 //! schema lock cannot know whether every job has names, so it reports a moved parameter as `Misread`. Putting hashes of
@@ -32,7 +32,7 @@ use crate::store::StoredJob;
 /// an argument must be an `Option`, and is `None`. Leading underscores are not part of a name.
 ///
 /// So removing one parameter and adding another in its place counts as a renaming, and adding it elsewhere fails the attempt.
-/// Arguments are matched by position alone if release 0.1.3 stored the job, or if its store does not keep
+/// Arguments are matched by position alone if the job was stored without names, or if its store does not keep
 /// [their names](crate::store::Addition::parameters), as in schema 4 of Postgres.
 #[diagnostic::on_unimplemented(
     message = "a function with the parameters `{Self}` cannot be a job",

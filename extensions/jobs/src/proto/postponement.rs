@@ -27,7 +27,7 @@ pub(crate) enum Cause {
     KeyBusy,
     /// The job is a [suspect](super::lifecycle::is_suspect), and another one is running on the worker's node.
     Suspect,
-    /// The call has not reached the actor. This is also the meaning of every text that release 0.1.3 stored.
+    /// The call has not reached the actor. This is also the meaning of every stored text that names no cause.
     Unreachable,
 }
 

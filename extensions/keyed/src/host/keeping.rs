@@ -60,7 +60,7 @@ pub(super) struct Keeping {
 /// A key's entry in the cache. Its value is the time as 8 bytes, followed by the mark.
 #[derive(Clone, Copy)]
 struct Entry {
-    /// The time of the `keep`. An entry from release 0.1.2 has none, and can have survived rolling upgrades in the cache.
+    /// The time of the `keep`. An entry in the format without a time has none, and can have survived rolling upgrades in the cache.
     at: Option<u64>,
     mark: KeptMark,
 }

@@ -171,7 +171,7 @@ pub(super) struct Lack {
     pub(super) lost: Vec<u64>,
 }
 
-/// Follows the [`Offer`] of a host of residents. Earlier releases ignore it.
+/// Follows the [`Offer`] of a host of residents.
 #[derive(Serialize, Deserialize)]
 struct ResidentsOffer {
     is_pinned: bool,

@@ -13,7 +13,7 @@ use super::samples::Sample;
 use super::{SchemaChange, SchemaError};
 
 const MOVED: &str = "has moved; arguments are matched by position in schema 4 of Postgres, in a store that keeps no names, and in \
-    a job that release 0.1.3 stored";
+    a job that was stored without names";
 
 /// Describes the parameters after the `Job`. `setting` is the encoding of stored values.
 pub(super) fn entry(

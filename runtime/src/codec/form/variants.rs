@@ -24,8 +24,6 @@
 //! - An enum is small if it has at most 64 names for a value with two distinct variants, 16 for three, 8 for four, 5 for
 //!   five and 4 for six. Aliases count as names, and in larger enums they can also hide an insertion or a single move.
 //!
-//! Earlier builds write lenient forms only. They read a value with another form without checking its variants.
-//!
 //! serde gives a reader the names of an enum's variants as one list, with the aliases among them. Without aliases, the
 //! name of a variant is the one at its index, and one pass decodes the value and checks it. Otherwise further passes
 //! find out which names select which variant, once for each type.
