@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use hyper::http::uri::Authority;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
+use starlings::runtime::service::text::is_blank;
 use subtle::ConstantTimeEq as _;
 
 use crate::ObserverError;
@@ -31,7 +32,7 @@ pub(crate) struct Access {
 impl Token {
     /// Creates a token, stripping the byte order mark and white space that editors and `echo` add.
     pub(crate) fn of(text: &str) -> Self {
-        Self(text.trim_start_matches('\u{feff}').trim().to_owned())
+        Self(text.trim_matches(is_blank).to_owned())
     }
 
     fn is_valid(&self) -> bool {

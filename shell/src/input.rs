@@ -14,6 +14,7 @@ use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
+use starlings::runtime::service::text;
 use tokio::sync::mpsc;
 
 use crate::completion::Cluster;
@@ -113,7 +114,8 @@ fn read_pipe(lines: &mpsc::Sender<Vec<u8>>) {
             return;
         }
         // Editors on Windows begin a script with a byte order mark, and a line may end with only a carriage return.
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii_end();
+        let decoded = text::decode(&line);
+        let line = decoded.trim_ascii_end();
         if line.split(|byte| *byte == b'\r').any(|it| lines.blocking_send(it.to_vec()).is_err()) {
             return;
         }

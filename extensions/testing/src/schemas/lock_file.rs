@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::service::text;
 
 use super::part::Part;
 use super::{SchemaError, messages, stored};
@@ -40,12 +41,18 @@ struct Numbered {
     entry: Part,
 }
 
+fn read_text(path: &Path) -> io::Result<String> {
+    let decoded = text::decode(&fs::read(path)?).into_owned();
+    String::from_utf8(decoded)
+        .map_err(|_| io::Error::new(ErrorKind::InvalidData, "the file must be in UTF-8 or UTF-16"))
+}
+
 /// Reads the entries of the file, or returns `None` if it does not exist.
 pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
     let path = path.to_owned();
-    let text = match fs::read_to_string(&path) {
-        // Git and editors change line ends, and some add a byte order mark.
-        Ok(text) => text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"),
+    let text = match read_text(&path) {
+        // Git and editors change line ends.
+        Ok(text) => text.replace("\r\n", "\n").replace('\r', "\n"),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(SchemaError::Io { path, source }),
     };

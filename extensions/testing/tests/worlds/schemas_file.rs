@@ -107,7 +107,7 @@ fn a_damaged_file_is_refused_with_its_cause() {
     refused(&GOLDEN.replace("table orders", "tables"), "`tables` is not a known kind of entry");
     refused(&format!("{GOLDEN}\n{first_entry}\n"), "`method shop.till sell` occurs twice");
     refused(GOLDEN.trim_end(), "ends in the middle of a line");
-    assert!(error_for([0xff, 0xfe]).contains("UTF-8"));
+    assert!(error_for([0xff, 0x00]).contains("UTF-8"));
 }
 
 #[test]
