@@ -3,16 +3,16 @@
 FROM rust:1.100-slim-bookworm AS build
 WORKDIR /app
 COPY . .
-# The caches keep the dependencies between builds. They are not part of the image, so the program is copied out.
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/app/target \
-    cargo build --release --locked --package lobby && cp target/release/lobby /lobby
+# Do not cache `target`. Copied files keep their times, so Cargo could take another checkout's build for up to date.
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    cargo build --release --locked --package lobby
 
 FROM debian:bookworm-slim
-# The health check needs curl. Its version is not pinned, because Debian removes the versions that it replaces.
+# The health check needs curl, and TLS to a database or a web service needs the root certificates.
+# Their versions are not pinned, because Debian removes the versions that it replaces.
 # hadolint ignore=DL3008
-RUN apt-get update && apt-get install -y --no-install-recommends curl && rm -rf /var/lib/apt/lists/*
-COPY --from=build /lobby /usr/local/bin/lobby
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl && rm -rf /var/lib/apt/lists/*
+COPY --from=build /app/target/release/lobby /usr/local/bin/lobby
 USER 10001:10001
 # In this form, no shell comes between Docker and the program, which therefore receives SIGTERM.
 ENTRYPOINT ["/usr/local/bin/lobby"]

@@ -9,6 +9,7 @@
 services:
   lobby:
     build: {context: ../.., dockerfile: examples/lobby/Dockerfile}
+    # To change the number while the lobby runs, use `docker compose scale lobby=5`.
     deploy: {replicas: 3}
     restart: unless-stopped
     read_only: true

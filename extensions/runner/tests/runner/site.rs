@@ -184,7 +184,7 @@ impl Site {
 
     fn variables(&self, host: usize) -> BTreeMap<String, String> {
         let unit = UNIT.replace("0.0.0.0", "%l").replace("%l", &format!("h{host}"));
-        let unit = self.localize(&unit.replace("%d", "."));
+        let unit = self.localize(&unit.replace("/run/credentials/shop.service", "."));
         let settings = unit
             .lines()
             .filter_map(|line| line.split_once("Environment=STARLINGS_")?.1.split_once('='));

@@ -44,6 +44,13 @@ pub fn health_check() -> Vec<String> {
     words
 }
 
+#[test]
+fn the_image_has_root_certificates_and_reuses_no_build_of_another_checkout() {
+    assert!(dockerfile("RUN apt-get update && apt-get install").contains(" ca-certificates "));
+    let mut caches = DOCKERFILE.split_whitespace().filter(|word| word.contains("type=cache"));
+    assert!(caches.all(|cache| cache.contains("target=/usr/local/cargo/registry")));
+}
+
 /// The commands of the opening comment that come before Docker's.
 pub fn preparation() -> String {
     let commands = COMPOSE.lines().filter_map(|line| line.strip_prefix("#   "));
