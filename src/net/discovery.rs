@@ -1,6 +1,6 @@
 //! Sets up the discovery strategies and the port mapper from the builder's options and the environment.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use starlings_discovery::{
@@ -97,14 +97,23 @@ fn mapper(
     let Some(mapper_address) = mapper_address.filter(|_| transport.check(&any).is_ok()) else {
         return Ok(None);
     };
-    let should_register = |address: &&str| {
-        let address = address.parse::<SocketAddr>();
-        let is_requested = setting != PortMapper::Unset || finds_machine;
-        address.is_ok_and(|address| is_requested || address.ip().is_loopback())
-    };
-    let address = transport.local_address().filter(should_register).map(ToOwned::to_owned);
+    let is_requested = setting != PortMapper::Unset || finds_machine;
+    let listener = transport.local_address().and_then(|address| address.parse::<SocketAddr>().ok());
+    let registered = listener.filter(|listener| is_requested || listener.ip().is_loopback());
+    let address = registered.map(|listener| on_this_machine(listener).to_string());
     let cluster = (transport.cluster(), transport.seal(NAMES_PURPOSE));
     Ok(Some(Mapper::new(mapper_address, cluster, node.instance(), address)))
+}
+
+/// Returns the address at which this machine reaches a listener. Windows cannot dial an unspecified address such as `0.0.0.0`.
+fn on_this_machine(mut listener: SocketAddr) -> SocketAddr {
+    if listener.ip().is_unspecified() {
+        listener.set_ip(match listener {
+            SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        });
+    }
+    listener
 }
 
 /// Reads the port mapper's setting from the environment.

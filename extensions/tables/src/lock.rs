@@ -172,9 +172,9 @@ impl Lock {
         self.0.token
     }
 
-    /// Whether the lock is still held, so that no one else can have it at this moment. On Linux, the check accounts for
-    /// time during which the machine was suspended. On other systems, it can wrongly stay true for up to 8 s after the
-    /// machine wakes from sleep.
+    /// Whether the lock is still held, so that no one else can have it at this moment. On Linux and macOS, the check
+    /// counts the time during which the machine was suspended. Elsewhere, if `Instant` stands still while the machine sleeps,
+    /// the result can wrongly stay true for up to 8 s after it wakes.
     #[must_use]
     pub fn is_held(&self) -> bool {
         let Granted { holder, until, .. } = &*self.0;

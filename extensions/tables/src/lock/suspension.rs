@@ -9,18 +9,25 @@ use crate::proto::LEASE_TIME;
 const SUSPENSION_MIN: Duration = Duration::from_millis(10);
 
 /// How long the machine has been suspended since it booted. This does not depend on tokio's clock, which tests pause.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(any(target_os = "linux", target_os = "android", target_os = "macos"))]
 pub(crate) fn suspended() -> Duration {
-    use nix::time::ClockId;
+    use nix::{libc, time::ClockId};
+
+    // The two clocks run at the same rate, but only the first runs during a suspension.
+    #[cfg(not(target_os = "macos"))]
+    let clocks = [libc::CLOCK_BOOTTIME, libc::CLOCK_MONOTONIC];
+    #[cfg(target_os = "macos")]
+    let clocks = [libc::CLOCK_MONOTONIC_RAW, libc::CLOCK_UPTIME_RAW];
+
     // In this order, a delay between the two readings cannot look like a suspension.
-    match (ClockId::CLOCK_BOOTTIME.now(), ClockId::CLOCK_MONOTONIC.now()) {
-        (Ok(all), Ok(awake)) => Duration::from(all).saturating_sub(awake.into()),
+    match clocks.map(|clock| ClockId::from_raw(clock).now()) {
+        [Ok(all), Ok(awake)] => Duration::from(all).saturating_sub(awake.into()),
         _ => Duration::ZERO,
     }
 }
 
 /// Suspensions are not measured on this system.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(any(target_os = "linux", target_os = "android", target_os = "macos")))]
 pub(crate) fn suspended() -> Duration {
     Duration::ZERO
 }

@@ -146,6 +146,20 @@ async fn nodes_on_all_interfaces_find_those_of_their_machine() {
     until(DEADLINE, async || b.nodes() == [a.name().clone()]).await.unwrap();
 }
 
+/// Goal: a node that listens on all interfaces registers an address that every system can dial.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_on_all_interfaces_registers_the_loopback_address() {
+    let mapper: std::net::SocketAddr = free().parse().unwrap();
+    let builder = Node::builder("a@localhost").cookie("a cookie for all interfaces");
+    let _node = builder.listen("0.0.0.0:0").port_mapper(Some(mapper)).start().await.unwrap();
+
+    let is_registered = async || {
+        let nodes = starlings::discovery::names_at(mapper).await.unwrap_or_default();
+        nodes.iter().any(|node| node.address.starts_with("127.0.0.1:"))
+    };
+    until(DEADLINE, is_registered).await.unwrap();
+}
+
 /// Goal: discovery follows changes to a hosts file. A killed node is found again at its new address, and an invalid
 /// address is reported without disconnecting any node.
 #[test]
