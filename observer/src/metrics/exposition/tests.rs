@@ -46,9 +46,22 @@ fn open_metrics_of_a_client_library_become_the_older_format() {
     let mut text = String::new();
     encode(&mut text, &registry).unwrap();
 
-    let expected = "# HELP sent_bytes Sent.\n# TYPE sent_bytes counter\nsent_bytes_total 7\n\
-        # HELP build Build.\nbuild_info{version=\"1\"} 1\n";
+    let expected = "# HELP sent_bytes_total Sent.\n# TYPE sent_bytes_total counter\nsent_bytes_total 7\n\
+        # HELP build_info Build.\n# TYPE build_info gauge\nbuild_info{version=\"1\"} 1\n";
     assert_eq!(rewritten(&text), expected);
+}
+
+#[test]
+fn a_counter_is_renamed_only_after_samples_that_have_no_description() {
+    for text in [
+        "# TYPE orders counter\norders 1\norders_total 2\n",
+        "# TYPE orders_total counter\norders_total 1\n",
+        "# TYPE orders gauge\norders_total 1\n",
+        "# TYPE orders_total gauge\n# TYPE orders counter\norders_total 1\n",
+        "# TYPE orders counter\n",
+    ] {
+        assert_eq!(rewritten(text), text);
+    }
 }
 
 #[test]
