@@ -140,9 +140,19 @@ impl Node {
     }
 }
 
-/// Names the types of the actors that have messages or a running handler, for the log.
-pub(crate) fn busy_types(members: &Members) -> String {
-    type_names(members.iter().filter(|cell| !cell.fill().is_waiting))
+/// Names the types of the actors that have messages, a running handler, owed replies or tasks, for the log.
+pub(crate) fn busy_types(members: &Members) -> Option<String> {
+    types_where(members, |cell| {
+        let (fill, owes_replies) =
+            (cell.fill(), cell.activity().is_some_and(Activity::owes_replies));
+        !fill.is_waiting || fill.postponed > 0 || owes_replies || cell.core().is_busy()
+    })
+}
+
+/// Names the types of the actors for which a condition holds. Without any, the log omits the field.
+pub(crate) fn types_where(members: &Members, holds: fn(&dyn AnyCell) -> bool) -> Option<String> {
+    let types = type_names(members.iter().filter(|cell| holds(&***cell)));
+    Some(types).filter(|types| !types.is_empty())
 }
 
 /// Names the types of these actors, each once.

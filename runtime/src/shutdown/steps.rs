@@ -9,6 +9,9 @@ use crate::node::progress::Phase;
 use crate::ordered::OrdMap;
 use crate::scheduling::BoxFuture;
 
+/// The name of the runtime's own step in each phase.
+pub(super) const RUNTIME_STEP: &str = "runtime";
+
 /// A step of a phase. It is not a closure, because one that captured its node would form a reference cycle.
 type Step = fn(Node) -> BoxFuture<'static, ()>;
 
@@ -35,7 +38,7 @@ impl Node {
     /// Begins a phase, and runs the runtime's own step and then the registered ones.
     pub(super) async fn run_phase(&self, phase: Phase, runtime_step: BoxFuture<'_, ()>) {
         self.advance(phase);
-        self.0.progress.begin_step("runtime");
+        self.0.progress.begin_step(RUNTIME_STEP);
         runtime_step.await;
 
         // The extension is missing if no step was registered. A node also drops all its extensions at the deadline.
@@ -49,7 +52,7 @@ impl Node {
                 step(self.clone()).await;
             }
         }
-        self.0.progress.begin_step("runtime");
+        self.0.progress.begin_step(RUNTIME_STEP);
     }
 
     /// Advances the shutdown to a phase. Returns `false` if the phase had already been reached.

@@ -107,3 +107,16 @@ async fn the_log_names_the_actors_that_owe_replies_and_those_that_are_killed() {
     }
     assert_eq!(node.late_phase(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_warning_of_a_drain_names_only_what_it_cuts_off() {
+    let (node, log) = (node_with(SECOND), Log::default());
+    let _listening = log.listen();
+    let _idle = node.spawn::<Stuck>(()).await.unwrap();
+    let _requests = node.drain_with_requests();
+    node.shutdown().await;
+
+    let text = log.text();
+    assert!(text.contains("unfinished=\"the program's requests\""), "{text}");
+    assert!(!text.contains("=\"\""), "{text}");
+}
