@@ -21,9 +21,22 @@ use crate::proto::state::{Put, PutError};
 const SEPARATOR: u8 = 0;
 
 /// The start of all keys of a collection.
-fn prefix(name: &str) -> Vec<u8> {
+pub(super) fn prefix(name: &str) -> Vec<u8> {
     let name = name.bytes().map(|byte| if byte == SEPARATOR { u8::MAX } else { byte });
     name.chain([SEPARATOR]).collect()
+}
+
+/// Returns the name of the set or map to which an entry belongs.
+pub(super) fn collection_of(entry: &CacheEntry) -> Option<String> {
+    // Raw bytes are not a field of a map, although their key may contain a zero byte.
+    if !entry.has_type() && !entry.bytes().is_empty() {
+        return None;
+    }
+
+    let end = entry.key().iter().position(|byte| *byte == SEPARATOR)?;
+    let name = entry.key().iter().take(end);
+    String::from_utf8(name.map(|&byte| if byte == u8::MAX { SEPARATOR } else { byte }).collect())
+        .ok()
 }
 
 /// A replicated set, stored in a cache under one name. [`Cache::set`] returns this handle, which is cheap to clone.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
+use starlings::caches::inspection::{self, Collection};
 use starlings::caches::{Cache, CacheEntry, Confirm, OpenCaches as _};
 use starlings::runtime::service::{Form, decode_kept};
 use tokio::task::yield_now;
@@ -187,8 +188,30 @@ pub(super) fn get(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("CACHE")?;
     let key = words.need("KEY")?;
     words.end()?;
-    let entry = session.node.cache(&name)?.entry(key.as_bytes());
-    Ok(entry.map_or(Value::Null, |entry| entry_to_json(&entry)).into())
+    let cache = session.node.cache(&name)?;
+    let value = match cache.entry(key.as_bytes()) {
+        Some(entry) => entry_to_json(&entry),
+        None => collection_to_json(&inspection::local_collection(&cache, &key)),
+    };
+    Ok(value.into())
+}
+
+/// Shows a set as an array, and a map as an object. If items were left out, the result is `{"first": …, "total": N}`.
+pub(super) fn collection_to_json(Collection { items, total }: &Collection) -> Value {
+    if items.is_empty() {
+        return Value::Null;
+    }
+
+    let is_set = items.iter().all(|item| item.value.is_empty());
+    let shown: Value = if is_set {
+        items.iter().map(|item| stored_to_json(&item.key, item.form)).collect()
+    } else {
+        let fields = items.iter().map(|item| {
+            (String::from_utf8_lossy(&item.key), stored_to_json(&item.value, item.form))
+        });
+        fields.collect()
+    };
+    if (items.len() as u64) < *total { json!({"first": shown, "total": total}) } else { shown }
 }
 
 pub(super) fn entry_to_json(entry: &CacheEntry) -> Value {
@@ -227,7 +250,7 @@ pub(super) fn del(session: &mut Session, mut words: Words<'_>) -> Outcome {
 pub(super) fn keys(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("CACHE")?;
     words.end()?;
-    Ok(session.node.cache(&name)?.keys().into())
+    Ok(inspection::local_keys(&session.node.cache(&name)?).into())
 }
 
 pub(super) fn size(session: &mut Session, mut words: Words<'_>) -> Outcome {

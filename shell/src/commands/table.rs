@@ -103,10 +103,10 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now caches::new: "cache new" "CACHE KEY JSON" "sets a key that does not exist yet; returns false if the key already exists";
     now caches::count: "cache count" "CACHE KEY N" "adds N to a counter, and shows its value";
     later caches::fill: "cache fill" "CACHE FROM TO" "fills a cache with test data: the keys FROM to TO, each with its number as the value";
-    now caches::get: "cache get" "CACHE KEY" "reads a key from this node's replica";
+    now caches::get: "cache get" "CACHE KEY" "reads a key from this node's replica, or else the set or map with that name";
     now caches::del: "cache del" "CACHE KEY" "removes a key; returns false if the key did not exist";
-    now caches::keys: "cache keys" "CACHE" "lists the keys";
-    now caches::size: "cache size" "CACHE" "counts the keys";
+    now caches::keys: "cache keys" "CACHE" "lists the keys, and the names of sets and maps";
+    now caches::size: "cache size" "CACHE" "counts the entries, including each element of a set and each field of a map";
     now caches::stats: "cache stats" "CACHE" "shows entries, hits and misses, and which replicas are behind";
     now caches::watch: "cache watch" "CACHE [PREFIX]" "lists and watches a cache's entries; `flush` shows later changes as CacheChanged events";
 
@@ -156,5 +156,5 @@ pub(super) const ATTACHED_FORMS: &[Command] = commands! {
     ["Groups and caches"]
     later attached_lookups::members: "group members" "GROUP [NODE] [scope SCOPE] [skip N] [limit N]" "lists the first 100 members of a group, or N, with their nodes; `group list` lists the groups";
     later attached_lookups::keys: "cache keys" "CACHE [NODE] [prefix TEXT] [after KEY] [limit N]" "lists the first 100 keys of a node's replica, or up to 1000; `report caches` lists the caches";
-    later attached_lookups::get: "cache get" "CACHE KEY [NODE]" "reads a key from a node's replica; a struct that was stored by position is shown as bytes";
+    later attached_lookups::get: "cache get" "CACHE KEY [NODE]" "reads a key from a node's replica, or else the set or map with that name; a struct that was stored by position is shown as bytes";
 };

@@ -132,7 +132,7 @@ async fn a_cache_refuses_a_second_scan_while_one_runs() {
 async fn a_listed_key_can_be_pasted_into_cache_get() {
     let mut lobby = Lobby::start().await;
     let cache = lobby.a.open_cache("sessions").await.unwrap();
-    let keys = ["", " a b ", "\"a\"", "a\\u0000", "map\0f", "plain", "é\u{7f}\u{202e}\n"];
+    let keys = ["", " a b ", "\"a\"", "a\\u0000", "plain", "é\u{7f}\u{202e}\n"];
     cache.put_all(keys.into_iter().zip(0..)).unwrap();
     assert_eq!(lobby.column("cache keys sessions", "key").await, keys);
 
@@ -141,6 +141,39 @@ async fn a_listed_key_can_be_pasted_into_cache_get() {
     for (number, line) in text.lines().skip(1).enumerate() {
         let (key, _) = line.split_once("  ").unwrap();
         assert_eq!(lobby.value(&format!("cache get sessions {key}")).await, number, "{key}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sets_and_maps_are_listed_once_and_read_by_their_names() {
+    let mut lobby = Lobby::start().await;
+    let cache = lobby.a.open_cache("farm").await.unwrap();
+    for worker in ["n1@localhost", "n2@localhost"] {
+        cache.set("busy").insert(&worker.to_owned()).unwrap();
+    }
+    for number in 0..1200_u32 {
+        cache.set("large").insert(&number).unwrap();
+    }
+    cache.map("a\0b").put("tea", &7_u32).unwrap();
+    cache.map("a\0b").put("rice", &9_u32).unwrap();
+    cache.put_bytes(b"raw\0key", b"1", None).unwrap();
+
+    let keys = ["a\0b", "busy", "large", "raw\0key"];
+    assert_eq!(lobby.column("cache keys farm", "key").await, keys);
+    let page = lobby.value("cache keys farm after busy limit 1").await;
+    assert_eq!((&page["rows"][0]["key"], &page["total"]), (&json!("large"), &json!(2)));
+
+    let mut local = Session::start(lobby.a.clone(), false).await.unwrap();
+    assert_eq!(local.run("cache keys farm").await.unwrap().value, json!(keys));
+    for shell in [&mut lobby.shell, &mut local] {
+        let mut get = async |key| shell.run(&format!("cache get farm {key}")).await.unwrap().value;
+        assert_eq!(get("busy").await, json!(["n1@localhost", "n2@localhost"]));
+        assert_eq!(get(r#""a\u0000b""#).await, json!({"rice": 9, "tea": 7}));
+        assert_eq!(get("raw").await, Value::Null);
+
+        let large = get("large").await;
+        assert_eq!(large["first"].as_array().unwrap().len(), 1000);
+        assert_eq!(large["total"], 1200);
     }
 }
 
