@@ -1,5 +1,8 @@
 // Texts from the server are inserted only as text nodes, never as HTML.
 
+const SILENCE_MAX_MS = 6000;
+const LISTED_MAX = 100;
+
 const $ = (id) => document.getElementById(id);
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const auctionPath = () => `/auctions/${encodeURIComponent(location.hash.slice(1))}`;
@@ -59,7 +62,7 @@ function onSubmit(id, action) {
       await action(Object.fromEntries(new FormData($(id))));
       $(id).reset();
     } catch (error) {
-      $("problem").textContent = error.message;
+      $("problem").textContent = error instanceof TypeError ? "the node cannot be reached, and the request may have taken effect" : error.message;
     }
     button.disabled = false;
   };
@@ -93,6 +96,7 @@ async function loadLobby(signal, onLoaded) {
   const load = async (path) => (await request(path, { signal })).json();
   const [auctions, mails] = await Promise.all([load("/auctions"), load("/mails")]);
   onLoaded();
+  $("more").hidden = auctions.length < LISTED_MAX;
   fill("auctions", auctions.map(([id, { title, bids, is_closed }]) => [
     Object.assign(element("a", title), { href: `#${id}` }),
     (bids.length ? `€${bids[0].amount}` : "no bids") + (is_closed ? ", closed" : ""),
@@ -108,7 +112,9 @@ async function followAuction(signal, onLoaded) {
   for (let rest = "", chunk; !(chunk = await reader.read()).done; ) {
     const events = (rest + chunk.value).split("\n\n");
     rest = events.pop();
-    events.forEach((event) => showUpdate(JSON.parse(event.slice("data:".length))));
+    onLoaded();
+    // The other events are comments, which only show that the node is alive.
+    events.filter((event) => event.startsWith("data:")).forEach((event) => showUpdate(JSON.parse(event.slice("data:".length))));
   }
 }
 
@@ -143,12 +149,23 @@ async function show() {
   $("sign-up").hidden = Boolean(account.token);
   $("lobby").hidden = !account.token || Boolean(location.hash);
   $("auction").hidden = true;
-  const onLoaded = () => $("connection").replaceChildren();
+  const warn = (why) => signal.aborted || ($("connection").textContent = `${why}, so this page may be out of date; trying again`);
+  let silence;
+  const awaitNews = () => {
+    clearTimeout(silence);
+    silence = setTimeout(warn, SILENCE_MAX_MS, "the node does not answer");
+  };
+  const onLoaded = () => {
+    $("connection").replaceChildren();
+    awaitNews();
+  };
+  if (account.token) awaitNews();
   while (account.token && !signal.aborted) {
     try {
       await (location.hash ? followAuction : loadLobby)(signal, onLoaded);
     } catch (error) {
-      if (!signal.aborted) $("connection").textContent = `${error.message}; trying again`;
+      clearTimeout(silence);
+      warn(error instanceof TypeError ? "the node cannot be reached" : error.message);
     }
     await sleep(2000);
   }

@@ -61,6 +61,10 @@ pub enum Error {
 /// Checks a text from a client. Markup is allowed, because the page shows every text as text.
 pub fn check_text(field: &'static str, text: &str, chars_max: usize) -> Result<(), Error> {
     let fits = (1..=chars_max).contains(&text.chars().count());
-    let is_plain = text.trim() == text && !text.chars().any(char::is_control);
+    // These characters override the writing direction, and would reverse an amount that follows the text.
+    let is_directional =
+        |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_plain = text.trim() == text
+        && !text.contains(|letter| is_directional(letter) || char::is_control(letter));
     if fits && is_plain { Ok(()) } else { Err(Error::BadText(field, chars_max)) }
 }

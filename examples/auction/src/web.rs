@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Path, Query, State};
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
-use axum::response::sse::{Event, Sse};
+use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -22,6 +22,8 @@ use protocol::{Listing, NewAccount, NewAuction, NewBid, User};
 
 const SECONDS_MAX: u64 = 7 * 24 * 60 * 60;
 const BODY_BYTES_MAX: usize = 4 << 10;
+/// A quiet feed sends a comment this often, so that the page can tell it from a frozen node.
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 type Reply<T> = Result<Json<T>, Error>;
 
@@ -103,5 +105,5 @@ async fn feed(
     let later = stream::unfold(feed, |mut feed| async { Some((feed.next().await?, feed)) });
     let updates = stream::iter([Update::View(view)]).chain(later);
     let events = updates.map(|update| Event::default().json_data(update));
-    Ok(Sse::new(events))
+    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
 }

@@ -19,7 +19,11 @@ const PING_PERIOD: Duration = Duration::from_secs(30);
 
 /// Addresses a user's newest connection, on whichever node.
 pub fn connection_of(node: &Node, user: &str) -> Ref<Connection> {
-    node.names().get(&format!("user/{user}"))
+    node.names().get(&name_of(user))
+}
+
+fn name_of(user: &str) -> String {
+    format!("user/{user}")
 }
 
 pub struct Connection {
@@ -35,7 +39,7 @@ struct Ping;
 #[actor(name = "lobby.connection", spawnable = false, capacity = 1024)]
 impl Connection {
     async fn init(user: String, socket: WebSocket, cx: &mut Cx<Self>) -> Result<Self> {
-        cx.node().names().claim(&format!("user/{user}"), &cx.pid()).newest_wins().await?;
+        cx.node().names().claim(&name_of(&user), &cx.pid()).newest_wins().await?;
         let (sink, messages) = socket.split();
         cx.stream(messages.filter_map(async |message| message.ok()));
         cx.send_every(PING_PERIOD, || Ping);

@@ -24,6 +24,9 @@ pub enum Event {
     Scored { id: String, scores: Scores },
     Finished { id: String, scores: Scores },
     Refused { why: String },
+    // A whisper is answered with one of these.
+    Sent { to: String, text: String },
+    Offline { to: String, text: String },
 }
 
 pub type Scores = BTreeMap<String, u32>;

@@ -19,7 +19,7 @@ pub const SESSIONS: &str = "sessions";
 
 const SESSION_TTL: Duration = Duration::from_secs(24 * 3600);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-const NAME_BYTES_MAX: usize = 40;
+const NAME_CHARS_MAX: usize = 40;
 const REQUEST_BYTES_MAX: usize = 1024;
 
 type Answer<T> = Result<T, StatusCode>;
@@ -39,7 +39,8 @@ pub fn routes(node: Node) -> Router {
 
 /// Returns a token. A real service would check a password first.
 async fn log_in(node: State<Node>, user: String) -> Answer<String> {
-    if user.is_empty() || user.len() > NAME_BYTES_MAX {
+    let fits = (1..=NAME_CHARS_MAX).contains(&user.chars().count());
+    if !fits || user.trim() != user || user.contains(char::is_control) {
         return Err(StatusCode::BAD_REQUEST);
     }
 

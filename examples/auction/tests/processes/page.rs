@@ -74,3 +74,20 @@ fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_kille
     let lots: Vec<Value> = seller.get(&cluster.address((host + 1) % 3), "/auctions");
     assert_eq!(lots.len(), 2);
 }
+
+#[test]
+fn a_tab_says_that_it_may_be_out_of_date_while_its_node_is_frozen() {
+    let Some(browser) = Browser::open("about:blank") else { return };
+    let mut cluster = Cluster::new(None);
+    cluster.start();
+    let seller = Client::sign_up(&cluster.address(0), "seller");
+    assert_eq!(seller.open(&cluster.address(0), "vase", "Blue porcelain vase", 600), 200);
+    assert_eq!(seller.open(&cluster.address(0), "wig", "Wig \u{202e}", 600), 400);
+    let _tab = Tab::sign_up(&browser, &cluster.address(0), "Ada");
+    browser.shows("#watchers", &["Ada"]);
+
+    cluster.signal(0, "-STOP");
+    browser.shows("#connection", &["the node does not answer, so this page may be out of date"]);
+    cluster.signal(0, "-CONT");
+    browser.shows("#connection:empty", &[]);
+}

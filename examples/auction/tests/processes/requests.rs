@@ -17,7 +17,7 @@ fn bad_requests_are_refused_and_change_nothing() {
     let account = |name: &str| json!({"name": name, "email": "x", "token": "1".repeat(32)});
     let sign_up = |name: &str| stranger.post(b, "/accounts", account(name)).0;
     assert_eq!(sign_up("ada"), 409);
-    for name in ["", " ada", "a\nb", "ada\u{200b}", "\u{3164}", &"a".repeat(41)] {
+    for name in ["", " ada", "a\nb", "ada\u{200b}", "\u{202e}ada", "\u{3164}", &"a".repeat(41)] {
         assert_eq!(sign_up(name), 400, "{name:?}");
     }
     assert_eq!(sign_up(&"a".repeat(5_000)), 413);

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use starlings::prelude::*;
 
-use super::{Connection, ConnectionMessage, ConnectionMethods as _, connection_of};
+use super::{Connection, ConnectionMessage, ConnectionMethods as _, connection_of, name_of};
 use crate::game::{MATCHES, Match, Setup};
 use crate::protocol::{Event, Request, new_id};
 
@@ -17,13 +17,22 @@ impl Connection {
                 let message = ConnectionMessage::Deliver { event: Event::Said { from, text } };
                 node.groups().cast_all::<Self>(group, &message)?;
             }
-            Request::Whisper { to, text } => {
-                connection_of(&node, &to).deliver(Event::Whispered { from, text })?;
-            }
+            Request::Whisper { to, text } => self.whisper(to, text, cx)?,
             Request::Play { against } => start_match(&node, vec![from, against]).await?,
             Request::Tap { id } => node.keyed::<Match>(MATCHES).get(&id).tap(from)?,
         }
         Ok(())
+    }
+
+    fn whisper(&self, to: String, text: String, cx: &Cx<Self>) -> Result<()> {
+        // A cast would wait for the name, and then be dropped without the sender's knowledge.
+        if cx.node().names().whereis(&name_of(&to)).is_none() {
+            return Ok(cx.pid().deliver(Event::Offline { to, text })?);
+        }
+
+        let whispered = Event::Whispered { from: self.user.clone(), text: text.clone() };
+        connection_of(cx.node(), &to).deliver(whispered)?;
+        Ok(cx.pid().deliver(Event::Sent { to, text })?)
     }
 
     fn join(&mut self, room: String, cx: &Cx<Self>) -> Result<()> {

@@ -50,6 +50,24 @@ fn one_command_starts_three_nodes_restarts_a_killed_one_and_stops_all() {
     assert_all_stop(&cluster);
 }
 
+/// On Windows, a killed process has an exit code, like one that has failed.
+#[test]
+fn a_node_that_has_served_is_restarted_even_if_it_exits_with_an_error() {
+    let cluster = Cluster::new();
+    let mut launcher = Launcher::start(&cluster);
+    let mut lines = BufReader::new(launcher.0.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let page = format!("serves http://{}", cluster.address(2));
+    let line = lines.find(|line| line.ends_with(&page)).unwrap();
+    let pid = line.split([' ', ',']).nth(3).unwrap();
+    assert!(Command::new("kill").args(["-KILL", pid]).status().unwrap().success());
+
+    let taken = until(|| TcpListener::bind(cluster.address(2)), Result::is_ok);
+    until(|| cluster.log(), |log| log.contains("cannot listen on"));
+    drop(taken);
+    assert!(lines.any(|line| line.ends_with(&page)));
+    cluster.wait_until_ready();
+}
+
 #[test]
 fn a_port_in_use_stops_all_nodes_with_an_error() {
     let cluster = Cluster::new();

@@ -1,5 +1,7 @@
 //! The page in a real browser.
 
+mod reconnecting;
+
 use serde_json::json;
 
 use crate::browser::Browser;

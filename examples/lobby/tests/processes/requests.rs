@@ -49,8 +49,10 @@ fn bad_requests_are_refused_and_only_an_oversized_one_closes_the_socket() {
     let mut cluster = Cluster::new();
     cluster.start();
     let address = cluster.address(0);
-    assert_eq!(try_log_in(&address, "").0, 400);
-    assert_eq!(try_log_in(&address, &"a".repeat(41)).0, 400);
+    for name in ["", " ", "ada ", "a\nb", &"a".repeat(41)] {
+        assert_eq!(try_log_in(&address, name).0, 400, "{name:?}");
+    }
+    assert_eq!(try_log_in(&address, &"я".repeat(40)).0, 200);
     assert!(Client::connect(&address, "guess").unwrap_err().to_string().contains("401"));
 
     let mut client = Client::connect(&address, &log_in(&address, "ada")).unwrap();
