@@ -83,7 +83,11 @@ impl ClusterNames {
         let mut names = self.of(pid, usize::MAX);
         if names.len() > NAMES_IN_CELL_MAX {
             if let Some(filter) = filter {
-                names.sort_by_key(|name| !name.contains(filter));
+                let lower_case = filter.to_lowercase();
+                let rank = |name: &String| {
+                    (!name.contains(filter), !name.to_lowercase().contains(&lower_case))
+                };
+                names.sort_by_cached_key(rank);
             }
             let omitted = names.len() - NAMES_IN_CELL_MAX;
             names.truncate(NAMES_IN_CELL_MAX);

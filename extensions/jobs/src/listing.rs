@@ -145,7 +145,7 @@ pub(crate) async fn report(node: Node, mut rows: Rows) -> Result<Rows, ExitReaso
                     "the state must be waiting, retrying, running or dead",
                 ));
             }
-            _ => searched.push(word),
+            _ => searched.push(word.to_lowercase()),
         }
     }
     selection.count = if searched.is_empty() { rows.limit().min(PAGE_MAX) } else { PAGE_MAX };
@@ -161,8 +161,9 @@ pub(crate) async fn report(node: Node, mut rows: Rows) -> Result<Rows, ExitReaso
     }
     for (queue, job) in jobs {
         let Some(row) = row_of(&node, queue, job, shows_arguments) else { continue };
-        let has = |word: &&str| {
-            row.iter().any(|cell| matches!(cell, Cell::Text(text) if text.contains(word)))
+        let has = |word: &String| {
+            row.iter()
+                .any(|cell| matches!(cell, Cell::Text(text) if text.to_lowercase().contains(word)))
         };
         if searched.iter().all(has) {
             rows.push(row);

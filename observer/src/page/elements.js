@@ -6,6 +6,10 @@ const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u20
 /** A text in which nothing ends a line or turns the direction of what follows. */
 const plain = text => String(text).replace(CONTROLS, one => `\\u{${one.codePointAt(0).toString(16)}}`);
 
+/** Words in a script that is written from right to left. Unless they are isolated, a number that follows changes sides. */
+const RIGHT_TO_LEFT = /([\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]+(?: [\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]+)*)/;
+const isolated = text => text.split(RIGHT_TO_LEFT).map((part, index) => index % 2 ? Object.assign(document.createElement('bdi'), { textContent: part }) : part);
+
 const isAbsent = value => value == null || value === false;
 
 function el(tag, attributes, ...children) {
@@ -15,7 +19,8 @@ function el(tag, attributes, ...children) {
     else if (!isAbsent(value)) made.setAttribute(name, value);
   }
   for (const child of children.flat(3)) {
-    if (!isAbsent(child)) made.append(child instanceof Node ? child : plain(child));
+    if (child instanceof Node) made.append(child);
+    else if (!isAbsent(child)) made.append(...SVG_TAGS.has(tag) ? [plain(child)] : isolated(plain(child)));
   }
   return made;
 }
@@ -33,6 +38,7 @@ const mark = level => el('span', { class: `mark ${level}` }, SIGNS[level]);
 const sum = (rows, column) => rows.reduce((total, row) => total + (row[column] ?? 0), 0);
 const most = (rows, column) => rows.reduce((greatest, row) => Math.max(greatest, row[column] ?? 0), 0);
 const descending = column => (one, other) => (other[column] ?? -1) - (one[column] ?? -1);
+const containsIgnoringCase = (text, part) => String(text ?? '').toLowerCase().includes(part.toLowerCase());
 const byName = (one, other) => String(one).localeCompare(other, 'en', { numeric: true });
 
 function groupBy(rows, keyOf) {

@@ -17,6 +17,17 @@ const idOfNode = name => `node ${name}`;
 const pairOf = (one, other) => `${one} ${other}`;
 const withTime = events => events.map(event => ({ ...event, at: event.at - event.ago })).sort(descending('at'));
 
+/** The query for the events of sessions. The sort keeps them ahead of other events that mention the word. */
+const SESSION_EVENTS = { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 };
+
+/** The latest event of each session that was lost and has not come back, the newest first. It leaves out nodes that have left. */
+function lostSessions(report) {
+  const events = withTime(currentRows(report).filter(isOfSession));
+  const latest = [...groupBy(events, event => pairOf(event.from, event.about)).values()].map(([event]) => event);
+  return [...groupBy(latest.filter(event => event.kind !== 'Up'), event => event.about)]
+    .filter(([name, [last]]) => !isDeparture(last) && now() - last.at < MISSED_FOR && !dismissals.has(idOfNode(name))).flatMap(([, all]) => all.filter(event => !isDeparture(event)));
+}
+
 function withFlow(session) {
   const flow = column => rate(`${column} ${pairOf(session.from, session.peer)}`, session[column], session.at);
   return { ...session, out: flow('sent'), in: flow('received'), messageRate: flow('messages') };
@@ -24,7 +35,7 @@ function withFlow(session) {
 
 /** A node that the observer is connected with. `problems` is undefined if the node lacks that report. */
 function member(head, row = {}, types = [], problems) {
-  const name = head.node, isSilent = head.late != null || !head.isKnown;
+  const name = head.node, isSilent = !isCurrent(head);
   const handlers = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
   const lost = problems ? sum(problems.filter(row => row.topic === 'losses'), 'count') : Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
   const load = rate(`cpu ${name}`, row.cpu, row.at);
@@ -39,13 +50,14 @@ function member(head, row = {}, types = [], problems) {
  * Returns why some checks could not be made, for each node that answers but has not given all its rows. A node without
  * tables, a store or queues has no reports about them.
  */
-function gapsIn({ types, sessions, events, problems, waits, voters, store, queues }, nodes) {
-  const gaps = new Map(), required = { types, sessions, events, problems, waits };
-  for (const [name, report] of Object.entries({ ...required, voters, store, queues })) {
+function gapsIn({ types, sessions, events, ends, failures, children, problems, waits, voters, store, queues }, nodes) {
+  const gaps = new Map(), required = [types, sessions, events, ends, failures, children, problems, waits];
+  for (const report of [...required, voters, store, queues]) {
+    const { name } = report;
     for (const head of report.heads.filter(head => nodes.get(head.node)?.isSilent === false)) {
-      const why = head.error ? `the report ${name} has failed: ${head.error}` : head.age == null ? `the report ${name} is late`
-        : !head.isKnown ? name in required && `the node runs an older release, which lacks the report ${name}`
-        : head.isCut && ['types', 'problems'].includes(name) && `the report ${name} has too many rows`;
+      const why = head.error ? `the report ${name} has failed: ${head.error}` : head.isSilent && !(head.isKnown && head.age < AGE_MAX) ? `the report ${name} is late`
+        : !head.isKnown ? required.includes(report) && `the node runs an older release, which lacks the report ${name}`
+        : head.isCut && ['types', 'problems', 'sessions', 'queues'].includes(name) && `the report ${name} has too many rows`;
       if (why && !gaps.has(head.node)) gaps.set(head.node, why);
     }
   }
@@ -82,8 +94,8 @@ function survey(reports) {
   }
   const gaps = gapsIn(reports, nodes);
   const cluster = {
-    gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: voters.rows, raft: raft.rows, store: store.rows, queues: queues.rows,
-    problems: problems.rows.map(row => ({ ...row, lastAt: row.at - row.ago })), observer: node.observer, unasked: node.nodes.length - node.heads.length, age: most(types.heads, 'age'),
+    gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: currentRows(voters), raft: currentRows(raft), store: store.rows, queues: distinctRows(queues, row => row.queue),
+    problems: problems.rows.map(row => ({ ...row, lastAt: row.at - row.ago })), observer: node.observer, unasked: node.nodes.length - node.heads.length, age: most(types.heads.filter(isCurrent), 'age'),
   };
   cluster.cuts = downs.filter(event => !isDeparture(event) && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
@@ -134,13 +146,35 @@ const blind = ({ gaps, unasked }) => [...[...groupBy([...gaps], ([, why]) => why
   level: 'warn', state: 'not checked', nodes: all.map(([name]) => name), title: `Some checks could not be made on ${some(all.map(([name]) => name))}`, detail: sentence(why), place: { view: 'more' },
 })), ...unasked ? [{ level: 'warn', title: `${counted(unasked, 'node')} not checked`, detail: 'The page polls only the first 128 nodes. Use the alert rules for a cluster of this size.', place: { view: 'more' } }] : []];
 
+/**
+ * Groups the events of interrupted sessions by the nodes that explain them. A node that freezes loses all its sessions, and
+ * both ends report each loss, so the node with the most peers is blamed first, and then the one whose heartbeats were missed.
+ * If nothing tells the two ends of a session apart, both are named.
+ */
+function byCulprit(events) {
+  if (!events.length) return [];
+  const involves = name => event => event.from === name || event.about === name;
+  const suspects = [...new Set(events.flatMap(event => [event.from, event.about]))].sort(byName).map(name => {
+    const own = events.filter(involves(name)), about = own.filter(event => event.about === name);
+    const peers = new Set(own.map(event => event.from === name ? event.about : event.from));
+    return { name, peers, weight: [peers.size, about.filter(event => event.kind === 'HeartbeatTimeout').length, about.length] };
+  });
+  const order = (one, other) => other.weight.map((weight, index) => weight - one.weight[index]).find(Boolean) ?? 0;
+  const [first, ...others] = suspects.sort(order), twin = first.peers.size === 1 && others.find(other => first.peers.has(other.name) && !order(first, other));
+  const isExplained = involves(first.name);
+  return [{ names: twin ? [first.name, twin.name] : [first.name], said: events.filter(isExplained) }, ...byCulprit(events.filter(event => !isExplained(event)))];
+}
+
 /** The sender counts the casts that were in flight as `Unconfirmed`, unless it has crashed or either node is an earlier release. */
 function interrupted({ events, cuts, nodes }) {
-  const healed = events.filter(event => isOfSession(event) && event.kind !== 'Up' && !isDeparture(event) && !cuts.includes(event) && nodes.has(event.about));
-  return healed.length ? [{
-    level: 'soft', title: `Sessions with ${some([...new Set(healed.map(event => event.about))].sort(byName))} were interrupted, last at ${clock(healed[0].at, now())}`,
-    detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed, unless either node is an earlier release. ${says(healed)}`, place: { view: 'events', q: 'sessions' },
-  }] : [];
+  const idOf = event => `interruption ${[event.from, event.about].sort().join(' ')}`;
+  const isNews = event => now() - event.at < NEWS_FOR && !(event.at < dismissals.get(idOf(event)));
+  const healed = events.filter(event => isOfSession(event) && event.kind !== 'Up' && !isDeparture(event) && !cuts.includes(event) && nodes.has(event.about) && isNews(event));
+  return byCulprit(healed).map(({ names, said }) => ({
+    level: 'soft', title: `Sessions ${names.length > 1 ? 'between' : 'with'} ${names.join(' and ')} were interrupted, last at ${clock(said[0].at, now())}`,
+    detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed, unless either node is an earlier release. ${says(said)}`,
+    action: dismissLink([...new Set(said.map(idOf))]), place: { view: 'events', q: names[0] },
+  }));
 }
 
 /** The trend covers the last two minutes in which the page was open. */
@@ -250,8 +284,7 @@ const storeDown = ({ store }) => [...groupBy(store.filter(row => !row.is_up), ro
   detail: `Saves and locks fail there: ${error ?? 'it has not answered yet'}.`, place: { view: 'more', report: 'store' },
 }));
 
-/** Every node that runs a queue reports the same row. */
-const stuckJobs = ({ queues }) => [...groupBy(queues, row => row.queue).values()].flatMap(([{ queue, dead, lag, is_paused, oldest_function }]) => [
+const stuckJobs = ({ queues }) => queues.flatMap(({ queue, dead, lag, is_paused, oldest_function }) => [
   lag >= LIMITS.jobLag && { level: 'warn', title: `A job of the queue ${queue} has been due for ${span(lag)}`, place: { view: 'jobs' },
     detail: is_paused ? 'The queue is paused.' : `The workers are too few or too slow, or none of them has that job's function, ${oldest_function}.` },
   dead > 0 && { level: 'warn', title: `The queue ${queue} has ${counted(dead, 'dead job')}`, detail: 'They have failed too often, and run again only if you retry them.', place: { view: 'jobs' } },

@@ -26,10 +26,10 @@ function ring({ nodes, links, cuts }) {
     const pairs = [pairOf(one, other), pairOf(other, one)], ways = pairs.map(pair => links.get(pair)).filter(Boolean);
     const isCut = pairs.some(pair => cut.has(pair)), flow = sum(ways, 'out');
     if (!isCut && !ways.length) return null;
-    const [[x1, y1], [x2, y2]] = [at.get(one), at.get(other)], isFull = ways.some(isBackedUp);
+    const [[x1, y1], [x2, y2]] = [at.get(one), at.get(other)], isFull = ways.some(isBackedUp), via = ways.find(way => way.via)?.via;
     const width = isCut ? 2.5 : Math.min(isFew ? 8 : 4, 1.2 + Math.log10(1 + flow / 2e3) * (isFew ? 1.8 : 0.9));
-    return el('line', { x1, y1, x2, y2, 'stroke-width': width, class: isCut ? 'bad' : isFull && 'warn' },
-      el('title', null, `${one} – ${other}: ${isCut ? 'no session' : FORMATS.flow(flow)}${isFull ? ', backed up' : ''}`));
+    return el('line', { x1, y1, x2, y2, 'stroke-width': width, class: isCut ? 'bad' : [isFull && 'warn', via && 'detour'].filter(Boolean).join(' ') || null },
+      el('title', null, `${one} – ${other}: ${isCut ? 'no session' : FORMATS.flow(flow)}${isFull ? ', backed up' : ''}${via ? `, on a detour through ${via}` : ''}`));
   }));
   const points = all.map((node, place) => {
     const [x, y] = at.get(node.name), side = isFew || Math.abs(x) < 20 ? 0 : Math.sign(x), isBelow = Math.sin(angle(place)) > -0.1;
@@ -48,10 +48,11 @@ function matrix({ nodes, links, cuts }) {
   const names = [...nodes.keys()].sort(byName);
   const lacks = new Map(names.map(one => [one, names.map(other => +cut.has(pairOf(one, other))).join('')]));
   names.sort((one, other) => lacks.get(one).localeCompare(lacks.get(other)));
-  const size = 400 / names.length, side = size * 0.86, paths = { up: '', warn: '', bad: '' };
+  const size = 400 / names.length, side = size * 0.86, paths = { up: '', detour: '', warn: '', bad: '' };
   names.forEach((one, row) => names.forEach((other, column) => {
     const session = links.get(pairOf(one, other)) ?? links.get(pairOf(other, one)), corner = `M${(column * size).toFixed(1)} ${(row * size).toFixed(1)}`;
     if (cut.has(pairOf(one, other))) paths.bad += `${corner}h${side}l${-side / 2} ${side}z`;
+    else if (session?.via) paths[isBackedUp(session) ? 'warn' : 'detour'] += `${corner}m${side / 2} 0l${side / 2} ${side / 2}l${-side / 2} ${side / 2}l${-side / 2} ${-side / 2}z`;
     else if (session) paths[isBackedUp(session) ? 'warn' : 'up'] += `${corner}h${side}v${side}h${-side}z`;
   }));
   const step = Math.ceil(15 / size);

@@ -9,36 +9,56 @@ const HISTORY_MAX = 60;
 const histories = new Map(saved?.histories);
 const counters = new Map(saved?.counters);
 
-class Refused extends Error {}
+/** The most rows that the observer serves from one node. */
+const ROWS_MAX = 500;
+const FETCH_TIMEOUT_MS = 10e3;
 
-async function fetchReport(query, token) {
-  const parameters = new URLSearchParams(Object.entries(query).filter(([, value]) => value));
-  const options = { headers: { Authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(10e3) };
-  const response = await fetch(`api/report?${parameters}`, options);
-  if (response.status === 401) throw new Refused('The token is missing or wrong. Open the link that the program printed, which ends in #token=….');
-  if (!response.ok) throw new Refused(await response.text());
-  return { ...await response.json(), at: Date.now() };
+async function fetchReport(query) {
+  const parameters = new URLSearchParams(Object.entries(query).filter(([, value]) => value)), { token } = access;
+  const options = { headers: { Authorization: authorization() }, signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) };
+  const failed = error => {
+    const cause = error.name === 'TimeoutError' ? 'Its process is frozen, or the network has stalled.' : 'Its node has stopped, or the connection to it is cut.';
+    throw new Refused(`The observer does not answer, so this data is out of date. ${cause}`);
+  };
+  const response = await fetch(`api/report?${parameters}`, options).catch(failed), body = await response.text().catch(failed);
+  // The answer says nothing about a token that has replaced the one of the request.
+  if (token !== access.token) return fetchReport(query);
+  if (response.status === 401) throw refusal();
+  if (!response.ok) throw new Refused(`The observer, or a proxy before it, answers with status ${response.status}: ${body.slice(0, 200)}`);
+  noteAccepted();
+  return { ...JSON.parse(body), at: Date.now() };
 }
 
-/** A saved page has each report once, and a few in several orders; it filters by itself. */
+/** A saved page has each report once, and a few in several orders. It searches the first of these, which has the most rows. */
 function savedReport({ name, sort, node, filter }) {
   const named = saved.reports.filter(([query]) => query.name === name), exact = named.filter(([query]) => filter && query.filter === filter);
-  const kept = exact.length ? exact : named.filter(([query]) => !query.filter);
-  const [, answer] = kept.find(([query]) => query.sort === sort) ?? kept[0] ?? [null, { nodes: [], answers: [] }];
-  return { ...answer, answers: answer.answers.filter(([head]) => !node || head.node === node) };
+  const kept = exact.length ? exact : named.filter(([query]) => !query.filter), isSearch = filter && !exact.length;
+  const [query, answer] = kept.find(([query]) => !isSearch && query.sort === sort) ?? kept[0] ?? [{}, { nodes: [], answers: [] }];
+  return { ...answer, isSearch, isInOrder: query.sort === sort, answers: answer.answers.filter(([head]) => !node || head.node === node) };
+}
+
+/** Does for a saved page what a node does with a query's filter. */
+function matchesSaved(row, { name, filter }) {
+  const contains = part => Object.values(row).some(value => typeof value === 'string' && containsIgnoringCase(value, part) && (!/^<.*>$/.test(value) || /[@>]/.test(part)));
+  if (name !== 'jobs') return contains(filter);
+  return filter.split(' ').every(word => {
+    const [, key, value] = /^(queue|state|function|after)=(.*)/.exec(word) ?? [];
+    return !key ? contains(word) : key === 'after' ? byName(row.cursor, value) < 0 : row[key] === value || (value === 'waiting' && row.state === 'retrying');
+  });
 }
 
 /**
  * One report of all nodes, or of `query.node`. Each row is an object by the names of the columns, with `from` for its node
- * and `at` for the time of its answer. Times are milliseconds, and pids texts.
+ * and `at` for the time of its answer. Times are milliseconds, and pids texts. `heads` describes each node's answer.
  */
-async function ask(query, token) {
-  const { observer, nodes, unreached = {}, answers, at: received } = saved ? savedReport(query) : await fetchReport(query, token);
-  const report = { observer, nodes, unreached, heads: [], rows: [], total: 0, columns: [], times: new Set(), known: new Set() };
+async function ask(query) {
+  const { observer, nodes, unreached = {}, answers, at: received, isSearch, isInOrder = true } = saved ? savedReport(query) : await fetchReport(query);
+  const unasked = query.node ? 0 : nodes.length - answers.length;
+  const report = { ...query, observer, nodes, unreached, unasked, heads: [], rows: [], columns: [], times: new Set(), known: new Set() };
   for (const [head, answer] of answers) {
-    const { columns = [], rows = [], total = 0, known = [], error } = answer ?? {};
-    report.heads.push({ ...head, error, total, isKnown: !!answer?.columns, isCut: total > rows.length });
-    report.total += total;
+    const { columns = [], rows = [], total = 0, known = [], error, is_timeout } = answer ?? {};
+    const isSilent = head.late != null || !answer || !!is_timeout, lastSorted = isInOrder ? rows.at(-1)?.[columns.indexOf(query.sort)] : undefined;
+    report.heads.push({ ...head, error, total, len: rows.length, lastSorted, isSilent, isKnown: !!answer?.columns, isCut: total > rows.length });
     report.columns = [...new Set([...report.columns, ...columns])];
     known.forEach(name => report.known.add(name));
     for (const cells of rows) {
@@ -47,9 +67,7 @@ async function ask(query, token) {
         if (cell?.ms != null) report.times.add(columns[place]);
         row[columns[place]] = cell?.ms ?? cell?.pid ?? cell;
       });
-      const isWanted = !saved || !query.filter || Object.values(row).some(value => String(value).includes(query.filter));
-      if (isWanted) report.rows.push(Object.assign(row, { from: head.node, at: received - head.age }));
-      else report.total -= 1;
+      if (!isSearch || matchesSaved(row, query)) report.rows.push(Object.assign(row, { from: head.node, at: received - head.age }));
     }
   }
   if (query.sort) report.rows.sort(descending(query.sort));

@@ -1,9 +1,7 @@
-// The tabs about nodes and actors. A view has `queries`, by the names under which `draw` gets their reports; both get the place
-// in the address: `node`, `q` for a search, `sort`, and `report`. The tab of a view with `isUsed` is hidden until a node uses
-// its part, which the view tells from the names of the `known` reports and the rows of the report `services`.
-
-/** Rows of a table; the rest is counted. */
-const SHOWN_MAX = 200;
+// The tabs about nodes and actors. A view has `queries`, by the names under which `draw` gets their reports. `draw` also gets
+// `ends`, the events of sessions. Both get the place in the address: `node`, `q` for a search, `sort`, and `report`. The tab of a
+// view with `isUsed` is hidden until a node uses its part, which the view tells from the names of the `known` reports and the
+// rows of the report `services`.
 
 const NODE = { key: 'from', title: 'Node' };
 const PID = { key: 'pid', title: 'Pid', show: row => row.pid ? link({ view: 'actors', q: row.pid }, el('code', null, row.pid)) : '–' };
@@ -24,15 +22,10 @@ const DOING = [
     show: ({ waits_for, waits_for_key, called }) => called ? [`${called} of `, link({ view: 'actors', q: waits_for ?? waits_for_key }, waits_for_key ?? el('code', null, waits_for))] : el('span', { class: 'soft' }, '–') },
 ];
 
-const SEEN = { key: 'seen', title: 'Known on', long: true };
+const SEEN = { key: 'seen', title: 'Known on', long: true, hint: '"Not compared" means that a node has not sent all its rows. Search for the exact name to compare it.' };
 
 /** Whether an actor type, a scope, a group or a cache belongs to the library, and not to the program. */
 const isInternal = name => /^starlings[._:]/.test(name);
-
-/** Each node tells what it knows: equal rows are one, and rows that differ show that the nodes disagree. */
-const mergedOverNodes = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(all => ({ ...all[0], seen: all.length === report.heads.length && all.length > 1 ? 'all nodes' : some(all.map(row => row.from)) }));
-
-const noteIfCut = report => report.total > report.rows.length && note('More rows exist: search for part of the name.');
 
 /** Makes a column's heading sort by it. */
 const sortedBy = (place, fallback) => column => ({ ...column, sort: { ...place, sort: column.key }, isSorted: column.key === (place.sort ?? fallback) });
@@ -41,18 +34,6 @@ const sortedBy = (place, fallback) => column => ({ ...column, sort: { ...place, 
 function narrowed({ node, q }) {
   const [, home, serial] = /^<(.+@.+)\.(\d+)>$/.exec(q ?? '') ?? [];
   return home ? { node: home, filter: `.${serial}>` } : { node, filter: q };
-}
-
-/** The first rows of a report, and what is missing from them. */
-function listing(columns, report, rows = report.rows, empty) {
-  const shown = rows.slice(0, SHOWN_MAX), total = report.total - report.rows.length + rows.length;
-  const late = report.heads.filter(head => head.late != null || head.error).map(head => head.node), age = most(report.heads, 'age');
-  const old = report.heads.filter(head => head.age != null && !head.error && !head.isKnown).map(head => head.node);
-  return [table(columns, shown, empty),
-    total > shown.length && note(`${count(shown.length)} of ${count(total)} rows. Search or choose a node to see the others.`),
-    late.length > 0 && el('p', { class: 'warn' }, mark('warn'), `No answer from ${some(late)}: rows are missing or old.`),
-    old.length > 0 && note(`No such report on ${some(old)}.`),
-    age > 5e3 && note(`Up to ${span(age)} old, because large nodes are polled less often.`)];
 }
 
 function summary(cluster) {
@@ -69,7 +50,7 @@ function findingsOf({ findings, age }) {
     { level: all[FINDINGS_MAX].level, title: `And ${count(all.length - FINDINGS_MAX)} more like these`, place: { view: all[0].place.view, report: all[0].place.report } }];
   const all = byLevel(findings.map(byLevel).flatMap(cutDown));
   // A check that could not be made is a finding, so these are listed only if all were made.
-  const passed = ['Each node answers, and none has lost a session', 'No node is lagging, or has reported an error', 'No actor is stuck, and no message has waited for a second',
+  const passed = ['Each node answers, and no session is down', 'No node is lagging, or has reported an error', 'No actor is stuck, and no message has waited for a second',
     'No actor has failed recently', 'No session is backed up', 'No message was lost, and no call has failed'];
   return [el('ul', null, all.length ? all.map(item) : passed.map(text => el('li', null, mark('good'), text))),
     age > 1e4 && note(`The checks of actors are up to ${span(age)} old, because large nodes are polled less often.`)];
@@ -93,18 +74,19 @@ const cluster = {
   title: 'Cluster',
   queries: () => ({ node: { name: 'node' }, types: { name: 'types', sort: 'oldest', limit: 200 }, sessions: { name: 'sessions', limit: 500 }, events: { name: 'events', limit: 120 },
     // These topics are asked for separately, so that the events of one cannot hide those of another.
-    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, failures: { name: 'events', filter: 'failures', limit: 256 }, children: { name: 'events', filter: 'children', limit: 120 },
+    ends: SESSION_EVENTS, failures: { name: 'events', filter: 'failures', limit: 256 }, children: { name: 'events', filter: 'children', limit: 120 },
     problems: { name: 'problems', limit: 500 }, waits: { name: 'waits', sort: 'waited', limit: 200 }, voters: { name: 'voters' }, raft: { name: 'raft' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
   draw(reports) {
     const state = survey(reports), isRing = state.nodes.size <= RING_MAX;
     return [summary(state),
-      card('map', 'Sessions', isRing ? 'thick: traffic · dotted: lost' : 'square: up · triangle: lost', isRing ? ring(state) : matrix(state)),
+      card('map', 'Sessions', isRing ? 'thick: traffic · dashed: detour · dotted: lost' : 'square: up · diamond: detour · triangle: lost', isRing ? ring(state) : matrix(state)),
       card('findings', 'Findings', null, findingsOf(state)),
       card('lanes', 'Recent events', '● up · ◆ failure · ▼ lost', lanes([...state.nodes.keys()].sort(byName), state.events)),
       card('nodes', 'Nodes', null, nodeTable(state))];
   },
 };
 
+const METHODS_MAX = 15;
 const METHOD_FIGURES = [
   { key: 'handled', title: 'Messages', as: 'count' }, { key: 'handlerMean', title: 'Mean in handler', as: 'span' }, { key: 'crashes', title: 'Crashes', as: 'count', warn: 1 },
   { key: 'calls', title: 'Calls', as: 'count' }, { key: 'callMean', title: 'Mean call', as: 'span' },
@@ -139,7 +121,8 @@ const actors = {
     const order = (one, other) => place.sort ? descending(place.sort)(one, other) || programFirst(one, other) : programFirst(one, other) || descending('oldest')(one, other);
     const kinds = merged.filter(row => !isInternal(row.type)).sort(descending('actors'));
     const ofTypes = card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds));
-    const ofMethods = methods.length > 0 && card('methods', 'Methods', 'since the nodes started, with the most time first; frequent methods are sampled', table([TYPE, { key: 'method', title: 'Method' }, ...METHOD_FIGURES], methods.slice(0, 15)));
+    const ofMethods = methods.length > 0 && card('methods', 'Methods', 'since the nodes started, with the most time first; frequent methods are sampled', table([TYPE, { key: 'method', title: 'Method' }, ...METHOD_FIGURES], methods.slice(0, METHODS_MAX)),
+      methods.length > METHODS_MAX && note(`The first ${METHODS_MAX} of ${count(methods.length)} methods are shown. Search to see the others.`), cutNote(timings), gapNotes(timings));
     const ofActors = card('actors', 'Actors', `${place.sort ? '' : "the program's first; "}click a column heading to sort`, listing([PID, TYPE, NAMES, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
       actors, actors.rows.sort(order), 'No actor matches.'));
     return place.q || place.sort ? [ofActors, ofMethods] : [ofTypes, ofMethods, ofActors];
@@ -170,22 +153,23 @@ const supervision = {
 
 const names = {
   title: 'Names',
-  queries: place => ({ names: { name: 'names', node: place.node, filter: place.q, sort: 'scope' }, locks: { name: 'locks', node: place.node, filter: place.q },
-    ...place.q && { groups: { name: 'groups', node: place.node, filter: place.q, sort: 'members' }, actors: { name: 'actors', ...narrowed(place), sort: 'oldest', limit: 50 } } }),
+  queries: place => ({ names: { name: 'names', node: place.node, filter: place.q, sort: 'name', limit: ROWS_MAX }, locks: { name: 'locks', node: place.node, filter: place.q, sort: 'key', limit: ROWS_MAX },
+    ...place.q && { groups: groupsQuery(place), actors: { name: 'actors', ...narrowed(place), sort: 'oldest', limit: 50 } } }),
   draw({ names, groups, locks, actors }, place) {
     const held = mergedOverNodes(names, row => `${row.scope} ${row.name} ${row.pid}`).filter(row => place.q || !row.name.startsWith('starlings.'));
-    held.sort((one, other) => !one.scope - !other.scope || byName(one.name, other.name));
-    const keys = mergedOverNodes(locks, row => `${row.key} ${row.node}`);
-    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], { ...names, total: names.rows.length }, held, 'No name matches.'), noteIfCut(names)),
+    for (const row of held) if (!row.scope) Object.assign(row, { seen: row.from, isCompared: true });
+    held.sort((one, other) => !one.scope - !other.scope || comparedFirst(one, other) || byName(one.name, other.name));
+    const keys = mergedOverNodes(locks, row => `${row.key} ${row.is_name} ${row.node}`).sort((one, other) => comparedFirst(one, other) || byName(one.key, other.key));
+    return [card('names', 'Names', null, listing([{ key: 'name', title: 'Name', long: true }, { ...PID, title: 'Held by' }, { key: 'scope', title: 'Scope', show: row => row.scope ? `cluster: ${row.scope}` : 'local' }, SEEN], names, held, 'No name matches.')),
       groups && groupsCard(groups, place),
-      keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), noteIfCut(locks)),
+      (keys.length > 0 || locks.heads.some(head => head.error || head.isCut)) && card('locks', 'Locks and strong names', null, listingOfSome([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], locks, keys)),
       actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, NAMES, ...DOING, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
   },
 };
 
 const memory = {
   title: 'Memory',
-  queries: ({ node }) => ({ node: { name: 'node', node }, ...Object.fromEntries(['types', 'caches', 'tables'].map(name => [name, { name, node, sort: 'bytes' }])), lanes: { name: 'lanes', node } }),
+  queries: ({ node }) => ({ node: { name: 'node', node }, ...Object.fromEntries(['types', 'caches', 'tables'].map(name => [name, { name, node, sort: 'bytes', limit: ROWS_MAX }])), lanes: { name: 'lanes', node } }),
   draw({ node, types, caches, tables, lanes }) {
     const PARTS = ['Mailboxes', 'Caches', 'Tables', 'Sessions', 'Rest'];
     const parts = [
@@ -199,10 +183,13 @@ const memory = {
       return { ...row, ...sizes, 4: row.resident && Math.max(0, row.resident - known), whole: Math.max(row.resident ?? 0, known) };
     }).sort(descending('whole'));
     const bar = row => el('div', { class: 'bar' }, PARTS.map((_, part) => row[part] > 0 && el('i', { class: `part${part}`, title: PARTS[part], style: { width: `${100 * row[part] / rows[0].whole}%` } })));
+    const consumers = [types, caches, tables, lanes].flatMap(report => report.heads);
+    const worstOf = heads => heads.find(head => head.isSilent || head.error) ?? heads.filter(isCurrent).sort(descending('age'))[0] ?? heads[0];
     const key = part => el('span', { class: 'key' }, el('i', { class: `part${part}` }), PARTS[part]);
     return [card('memory', 'Memory of each node', '"Rest" is actor state, the heap data of local messages, code, and memory kept by the allocator',
       listing([NODE, { key: 'bar', title: '', show: bar }, { key: 'resident', title: 'Resident', as: 'bytes' }, ...PARTS.map((_, part) => ({ key: part, title: key(part), as: 'bytes' })), { key: 'actors', title: 'Actors', as: 'count' }], node, rows)),
-    card('largest', 'Largest consumers', null, table([{ key: 'name', title: 'Name', long: true }, { key: 'part', title: 'Kind', show: row => key(row.part) }, NODE, { key: 'held', title: 'Holds' }, { key: 'bytes', title: 'Size', as: 'bytes' }], parts.slice(0, 50), 'No mailbox, cache, table or session holds anything.'))];
+    card('largest', 'Largest consumers', null, table([{ key: 'name', title: 'Name', long: true }, { key: 'part', title: 'Kind', show: row => key(row.part) }, NODE, { key: 'held', title: 'Holds' }, { key: 'bytes', title: 'Size', as: 'bytes' }], parts.slice(0, 50), 'No mailbox, cache, table or session holds anything.'),
+      [types, caches, tables, lanes].map(cutNote), gapNotes({ heads: [...groupBy(consumers, head => head.node).values()].map(worstOf) }))];
   },
 };
 
@@ -215,14 +202,14 @@ const losses = {
       { key: 'count', title: 'Count', as: 'count' }, { key: 'ago', title: 'Last', show: row => clock(row.at - row.ago, now()) }, PID,
       { key: 'why', title: 'Latest cause', long: true, show: row => [row.why, row.why && row.description && ' – ', el('span', { class: 'soft' }, row.description)] }];
     const ofTopic = (topic, title, hint, about, ...more) => {
-      const rows = problems.rows.filter(row => row.topic === topic).sort(descending('ago')).reverse(), cut = problems.total - problems.rows.length;
-      return (rows.length > 0 || (!place.q && topic !== 'internal')) && card(topic, title, hint, listing(columns(about), { ...problems, rows, total: rows.length + cut }), more);
+      const rows = problems.rows.filter(row => row.topic === topic).sort(descending('ago')).reverse();
+      return (rows.length > 0 || (!place.q && topic !== 'internal')) && card(topic, title, hint, listing(columns(about), problems, rows), more);
     };
     const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Undeliverable', discarded: 'Discarded', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
     return [ofTopic('errors', 'Errors', 'parts of a node that have failed, since it started', 'About'),
       ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'About', note('Unconfirmed is an upper bound: those casts were in flight when a session ended, and some may have arrived. Messages on a node that crashes are not counted.')),
       ofTopic('calls', 'Failed calls', "counted on the caller's node", 'Callee'),
-      dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, NAMES, ...MAILBOX], dropping)),
+      dropping.length > 0 && card('dropping', 'Actors that drop messages', null, listing([PID, TYPE, NAMES, ...MAILBOX], { ...actors, heads: actors.heads.map(head => ({ ...head, isCut: head.isCut && head.lastSorted > 0 })) }, dropping)),
       card('counters', 'Counters', "these include the library's own messages", listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows')))),
       ofTopic('internal', "The library's own messages and calls", 'its protocols retry these, for example while a node leaves', 'Receiver')];
   },
@@ -248,13 +235,13 @@ const events = {
   queries: ({ node, q }) => ({ events: { name: 'events', node, filter: q === 'sessions' || !q?.includes('@') ? q : 'sessions', limit: 120 } }),
   draw({ events }, place) {
     // Of a node, both what others say about it and what it says itself.
-    const isAbout = event => !place.q?.includes('@') || event.about?.includes(place.q) || event.from.includes(place.q);
+    const isAbout = event => !place.q?.includes('@') || containsIgnoringCase(event.about, place.q) || containsIgnoringCase(event.from, place.q);
     const all = withTime(events.rows).filter(event => isAbout(event) && (place.q || event.topic !== 'internal')), asked = events.heads.map(head => head.node);
     const topics = ['', 'sessions', 'failures', 'children', 'names', 'tables', 'losses', 'calls', 'errors'].map(q => el('a', { href: href({ ...place, q }), 'aria-current': q === (place.q ?? '') && 'true' }, q || 'all topics'));
     return [el('div', { class: 'chips' }, topics), card('lanes', 'Recent events', '● up · ◆ failure · ▼ lost', lanes(asked, all)),
       card('events', 'Events', 'each node keeps its last 256 events per topic', listing([{ key: 'at', title: 'Time', show: row => [mark(levelOf(row)), clock(row.at, now())] }, { ...NODE, title: 'Seen on' },
         { key: 'topic', title: 'Topic' }, { key: 'kind', title: 'What' }, { key: 'about', title: 'About', long: true, show: row => [row.about, row.key && ` ${row.key}`, row.method && ` in ${row.method}`, row.count > 1 && ` (${count(row.count)} times)`] }, { key: 'pid', title: 'Pid', show: row => el('code', null, row.pid ?? '') },
-        { key: 'why', title: 'Why', long: true, show: row => [row.why, row.topic === 'sessions' && REASONS[row.kind] && el('span', { class: 'soft' }, ` – ${REASONS[row.kind]}`)] }], events, all, 'No events.'))];
+        { key: 'why', title: 'Why', long: true, show: row => [row.why, row.topic === 'sessions' && REASONS[row.kind] && el('span', { class: 'soft' }, ` – ${REASONS[row.kind]}`)] }], events, all, place.q?.includes('@') ? 'No session of such a node has an event.' : 'No events.'))];
   },
 };
 

@@ -27,6 +27,9 @@ const NO_COLUMN: u32 = 4;
 /// The message that follows the rows with the time it took to produce them, unless that is zero.
 const COST: u32 = 5;
 
+/// The empty message that follows a query whose filter is a search. A node that does not know it applies the plain filter.
+const SEARCH: u32 = 6;
+
 /// One value of a report.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cell {
@@ -55,6 +58,8 @@ pub struct Query {
     sort_by: Option<String>,
     filter: Option<String>,
     limit: u64,
+    #[serde(skip)]
+    is_search: bool,
 }
 
 /// The rows that a node returned for a [`Query`].
@@ -99,14 +104,22 @@ pub enum ReportError {
 pub struct Rows {
     report: Report,
     sort_by: Option<usize>,
-    filter: Option<String>,
+    filter: Option<Filter>,
     limit: usize,
+}
+
+#[derive(Debug)]
+struct Filter {
+    text: String,
+    /// The text in lower case, if the filter is a search.
+    searched: Option<String>,
 }
 
 impl Query {
     /// Creates a query for the first 100 rows of a report.
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into(), sort_by: None, filter: None, limit: ROWS_DEFAULT as u64 }
+        let limit = ROWS_DEFAULT as u64;
+        Self { name: name.into(), sort_by: None, filter: None, limit, is_search: false }
     }
 
     /// Selects the rows with the greatest values in a column, in descending order.
@@ -119,7 +132,14 @@ impl Query {
     /// actor.
     pub fn filter(mut self, text: impl Into<String>) -> Self {
         self.filter = Some(text.into());
+        self.is_search = false;
         self
+    }
+
+    /// Like [`Query::filter`], for a text that a person has typed. It ignores case, and compares pids in their full form,
+    /// `<shop@a.7>`, but only if `text` contains `@` or `>`. A node of an earlier release treats it as a plain filter.
+    pub fn search(self, text: impl Into<String>) -> Self {
+        Self { is_search: true, ..self.filter(text) }
     }
 
     /// Sets the maximum number of rows, which is capped at 100,000.
@@ -135,12 +155,19 @@ impl Query {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        Batch::of(QUERY, Need::Required, self)
+        let mut question = Batch::default();
+        question.push(QUERY, Need::Required, &batch::encode(self));
+        if self.is_search {
+            question.push(SEARCH, Need::Optional, &[]);
+        }
+        question.into_bytes()
     }
 
     pub(crate) fn decode(question: &[u8]) -> Option<Self> {
-        let message = *batch::read(question).ok()?.first()?;
-        Some((message.number == QUERY).then(|| message.read())??.0)
+        let messages = batch::read(question).ok()?;
+        let (query, _) = messages.first().filter(|first| first.number == QUERY)?.read()?;
+        let is_search = messages.iter().any(|message| message.number == SEARCH);
+        Some(Self { is_search, ..query })
     }
 }
 
@@ -212,14 +239,18 @@ impl Rows {
         let sort_by = query.sort_by.map(find).transpose()?;
         let limit = usize::try_from(query.limit).unwrap_or(ROWS_MAX).min(ROWS_MAX);
         let report = Report { columns, ..Report::default() };
-        Ok(Self { report, sort_by, filter: query.filter, limit })
+        let filter = query.filter.map(|text| {
+            let searched = if query.is_search { Some(text.to_lowercase()) } else { None };
+            Filter { text, searched }
+        });
+        Ok(Self { report, sort_by, filter, limit })
     }
 
     /// Adds a row. Missing cells at the end are left empty, and extra cells are dropped.
     pub fn push(&mut self, row: impl Into<Vec<Cell>>) {
         let mut row = row.into();
         row.resize(self.report.columns.len(), Cell::Empty);
-        if self.filter.as_ref().is_none_or(|text| row.iter().any(|cell| cell.contains(text))) {
+        if self.filter.as_ref().is_none_or(|filter| row.iter().any(|cell| filter.matches(cell))) {
             self.report.total += 1;
             self.report.rows.push(row);
             if self.report.rows.len() > 2 * self.limit {
@@ -232,7 +263,7 @@ impl Rows {
     #[doc(hidden)]
     #[must_use]
     pub fn filter(&self) -> Option<&str> {
-        self.filter.as_deref()
+        self.filter.as_ref().map(|filter| filter.text.as_str())
     }
 
     /// Whether the cells of a column can affect which rows the query selects.
@@ -252,8 +283,8 @@ impl Rows {
 
     /// Returns the filter of the query, and stops applying it to rows. It is for a report that looks its subject up.
     #[doc(hidden)]
-    pub const fn take_filter(&mut self) -> Option<String> {
-        self.filter.take()
+    pub fn take_filter(&mut self) -> Option<String> {
+        self.filter.take().map(|filter| filter.text)
     }
 
     /// Adds rows to the [total](Report::total) that were not pushed. It is for a report that looks up only one page.
@@ -288,12 +319,19 @@ impl Rows {
     }
 }
 
-impl Cell {
-    fn contains(&self, part: &str) -> bool {
-        match self {
-            Self::Text(text) => text.contains(part),
-            Self::Pid(pid) => pid.to_string().contains(part),
-            Self::Empty | Self::Flag(_) | Self::Count(_) | Self::Time(_) => false,
+impl Filter {
+    fn matches(&self, cell: &Cell) -> bool {
+        match (cell, &self.searched) {
+            (Cell::Text(text), None) => text.contains(&self.text),
+            (Cell::Text(text), Some(searched)) => text.to_lowercase().contains(searched),
+            (Cell::Pid(pid), None) => pid.to_string().contains(&self.text),
+            // A word such as the service's name is part of every pid, and must not select every row.
+            (Cell::Pid(_), Some(searched)) if !searched.contains(['@', '>']) => false,
+            (Cell::Pid(pid), Some(searched)) => {
+                let in_full = format!("<{}.{}>", pid.node(), pid.serial());
+                in_full.to_lowercase().contains(searched) || pid.to_string() == self.text
+            }
+            (Cell::Empty | Cell::Flag(_) | Cell::Count(_) | Cell::Time(_), _) => false,
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) fn add(node: &Node) {
 
 async fn fill(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
     let began = Instant::now();
-    let filter = rows.take_filter().unwrap_or_default();
+    let filter = rows.take_filter().unwrap_or_default().to_lowercase();
     // One more than the limit, so that the total shows that rows were left out.
     let count = MATCHES_MAX.max(rows.limit() + 1);
     let tables = Tables::of(&node);
@@ -52,7 +52,9 @@ async fn fill(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
 
 fn matches(message: &Undelivered, filter: &str) -> bool {
     let Undelivered { id, from, to, method, error, .. } = message;
-    [state(message), id, from, to, method, error].iter().any(|text| text.contains(filter))
+    [state(message), id, from, to, method, error]
+        .iter()
+        .any(|text| text.to_lowercase().contains(filter))
 }
 
 const fn state(message: &Undelivered) -> &'static str {

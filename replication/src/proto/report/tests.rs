@@ -37,6 +37,22 @@ fn limit_has_a_limit() {
     assert_eq!((report.rows.len(), report.total), (ROWS_MAX, ROWS_MAX as u64 + 1));
 }
 
+#[test]
+fn a_search_ignores_case_and_finds_a_pid_only_by_a_whole_node_name_or_its_number() {
+    let node = NodeInstance { node: "shop@a".parse().unwrap(), incarnation: Incarnation(7) };
+    let finds = |query: Query| {
+        let mut rows = Rows::new(&["name", "pid"], query).unwrap();
+        rows.push(["user/Боб".into(), AnyPid::unbound(node.clone(), 8).into()]);
+        rows.finish().total == 1
+    };
+
+    for text in ["USER/боб", "Shop@a", ".8>"] {
+        assert!(finds(Query::new("names").search(text)), "{text}");
+    }
+    assert!(!finds(Query::new("names").search("shop")));
+    assert!(!finds(Query::new("names").filter("USER")));
+}
+
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -46,7 +62,11 @@ fn hex(bytes: &[u8]) -> String {
 fn queries_and_answers_have_their_bytes() {
     let query = Query::new("r").sort_by("c").filter("f").limit(9);
     assert_eq!(hex(&query.encode()), "010309017201016301016609");
-    assert_eq!(Query::decode(&query.encode()), Some(query));
+    let search = query.clone().search("f");
+    assert_eq!(hex(&search.encode()), "0103090172010163010166090c00");
+    for query in [query, search] {
+        assert_eq!(Query::decode(&query.encode()), Some(query));
+    }
     let node = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(7) };
     let time = Duration::new(3, 4).into();
     let pid = AnyPid::unbound(node, 8).into();

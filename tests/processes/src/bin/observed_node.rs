@@ -126,7 +126,8 @@ async fn main() -> Result<(), Failure> {
     if std::env::var_os("OBSERVED_TABLES").is_some() {
         builder = builder.tables(TablesConfig::voters([name]).in_memory());
     }
-    let node = builder.heartbeat(Duration::from_secs(1), 60).start().await?;
+    let misses = if std::env::var_os("OBSERVED_IMPATIENT").is_some() { 8 } else { 60 };
+    let node = builder.heartbeat(Duration::from_secs(1), misses).start().await?;
     node.ready().await;
     let carts = (0..12).map(|at| spec::<Cart>(()).id(format!("cart-{at}")));
     let carts =
@@ -196,6 +197,7 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             }
         }
         ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
+        ["users", prefix, count] => users(&node, prefix, count.parse()?).await?,
         ["client", name] => _ = node.spawn::<Connection>((*name).to_owned()).await?,
         ["delays", count] => {
             for _ in 0..count.parse::<u32>()? {
@@ -215,6 +217,16 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
         _ => return Err("no such fault".into()),
     }
     Ok(true)
+}
+
+/// Starts actors that each have a cluster name, and a group of the same name.
+async fn users(node: &Node, prefix: &str, count: u32) -> Result<(), Failure> {
+    for number in 0..count {
+        let (name, user) = (format!("{prefix}{number}"), node.spawn::<Cart>(()).await?);
+        node.names().register(&name, &user)?;
+        node.groups().join(&name, &user)?;
+    }
+    Ok(())
 }
 
 async fn poison(node: &Node, error: &str) -> Result<(), Failure> {

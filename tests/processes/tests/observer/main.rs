@@ -10,6 +10,7 @@ mod causes;
 mod diagnosed;
 mod durable;
 mod endpoints;
+mod gaps;
 mod guards;
 mod jobs;
 mod page;

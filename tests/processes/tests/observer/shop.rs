@@ -33,15 +33,23 @@ impl Shop {
     }
 
     pub(crate) fn with_labels(name: &str, peer: Option<&Self>, labels: &str) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
-        command.arg(name).args(peer.iter().flat_map(|peer| [&peer.name, &peer.address]));
-        Self::run(name, command.env("STARLINGS_LABELS", labels))
+        Self::run(name, Self::command(name, peer).env("STARLINGS_LABELS", labels))
+    }
+
+    /// Starts a shop that gives up a silent peer after 8 s, instead of a minute.
+    pub(crate) fn impatient(name: &str, peer: Option<&Self>) -> Self {
+        Self::run(name, Self::command(name, peer).env("OBSERVED_IMPATIENT", "1"))
     }
 
     /// Starts a shop that is the only voter of its tables.
     pub(crate) fn with_tables(name: &str) -> Self {
+        Self::run(name, Self::command(name, None).env("OBSERVED_TABLES", "1"))
+    }
+
+    fn command(name: &str, peer: Option<&Self>) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
-        Self::run(name, command.arg(name).env("OBSERVED_TABLES", "1"))
+        command.arg(name).args(peer.iter().flat_map(|peer| [&peer.name, &peer.address]));
+        command
     }
 
     fn run(name: &str, command: &mut Command) -> Self {
