@@ -16,6 +16,8 @@ use crate::wire::{self, Answer, FrameKind, Offer, Receipt, Request};
 
 #[cfg(feature = "websocket")]
 pub use crate::pipe::websocket::fuzzing::{admitted, proxy_answer, unwrapped};
+pub use crate::proto::bulk::{FRAGMENT_BYTES, Incoming, Outgoing};
+pub use crate::proto::session::{Facts, IdleRules, Input, Output, Sequence, State};
 
 /// The nodes that the holder of a certificate may be. `None` if it does not parse, or does not matter.
 #[cfg(feature = "tls")]

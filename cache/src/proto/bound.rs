@@ -24,7 +24,7 @@ pub(super) const ENTRY_BYTES: usize = 64;
 /// The size limit of a cache on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Limit {
+pub(crate) enum Limit {
     /// The maximum number of entries.
     Entries(u64),
     /// The maximum number of bytes of keys and values, plus 64 for each entry.

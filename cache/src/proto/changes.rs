@@ -9,7 +9,7 @@ use super::entry::{Dot, Entry};
 
 /// A write that is to be saved, or to be removed from the file.
 #[derive(Debug, Clone)]
-pub struct Change {
+pub(crate) struct Change {
     /// The write, or `None` if it was removed.
     pub write: Option<Entry>,
     /// Whether the file, or an earlier save, has it in any form.
@@ -46,19 +46,11 @@ impl Changes {
     pub(super) fn take(&mut self) -> OrdMap<Dot, Change> {
         std::mem::take(&mut self.0)
     }
-
-    /// Takes back the changes of a save that may or may not have reached the disk.
-    pub(super) fn keep(&mut self, mut taken: OrdMap<Dot, Change>) {
-        for change in taken.values_mut() {
-            change.is_stored = true;
-        }
-        self.0 = with_later(taken, self.take());
-    }
 }
 
 /// Merges the changes of a failed save with those that were made later.
 #[must_use]
-pub fn with_later(
+pub(crate) fn with_later(
     mut changes: OrdMap<Dot, Change>,
     later: OrdMap<Dot, Change>,
 ) -> OrdMap<Dot, Change> {

@@ -21,7 +21,7 @@ const MISSING_GONE_MAX: usize = 1 << 16;
 
 /// A write that was removed before it arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Gone {
+pub(crate) struct Gone {
     /// The hash of its key.
     pub hash: u64,
     /// For a share of a counter, the sum that it had reached.

@@ -17,7 +17,7 @@ const LOADED_MAX: usize = 1 << 16;
 
 /// A load under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Load {
+pub(crate) struct Load {
     /// The hash of the key.
     hash: u64,
     number: u64,

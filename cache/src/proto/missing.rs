@@ -53,6 +53,7 @@ pub(super) const fn all(first: u64, last: u64) -> RangeInclusive<(u64, Dot)> {
 
 impl Missing {
     /// For simulations.
+    #[cfg(test)]
     pub(super) const fn set_max(&mut self, most: usize) {
         self.exact_max = most;
     }

@@ -17,7 +17,7 @@ use super::store::Store;
 
 /// The changes since the last [`take_unsaved`](super::state::State::take_unsaved).
 #[derive(Debug, Clone, Default)]
-pub struct Unsaved {
+pub(crate) struct Unsaved {
     /// Writes that were made, changed or removed.
     pub writes: OrdMap<Dot, Change>,
     /// All replicas by index, each with the number of its operations that were seen. Free indices are `None`.
@@ -40,7 +40,7 @@ pub struct Unsaved {
 
 /// A write that was saved.
 #[derive(Debug, Clone, Copy)]
-pub struct Saved<'a> {
+pub(crate) struct Saved<'a> {
     /// The identity of the write, using the replica indices that were saved with it.
     pub dot: Dot,
     /// See [`Stamp`].
@@ -95,14 +95,6 @@ impl Saving {
             missing,
             unsure,
         })
-    }
-
-    /// Takes back changes that could not be saved.
-    pub(super) fn keep_unsaved(&mut self, unsaved: Unsaved, store: &mut Store) {
-        self.save_again();
-        if let Some(changes) = store.changes_mut() {
-            changes.keep(unsaved.writes);
-        }
     }
 
     /// Forces another save even if nothing changes.

@@ -27,7 +27,7 @@ use part::{Emptied, Part};
 const PART_BITS: u32 = 8;
 
 /// The number of parts in a table.
-pub const PARTS: usize = 1 << PART_BITS;
+pub(crate) const PARTS: usize = 1 << PART_BITS;
 
 /// How often a prefix is searched by a scan before the sorted index is built. Building it costs about as much as these scans,
 /// and it slows down every later write, which a cache with a few watches should not pay for.
@@ -35,7 +35,7 @@ const PREFIX_SCANS_MAX: usize = 8;
 
 /// The hash of a key, which replicas send each other.
 #[must_use]
-pub fn hash(key: &[u8]) -> u64 {
+pub(crate) fn hash(key: &[u8]) -> u64 {
     xxh3_64(key)
 }
 
@@ -57,7 +57,7 @@ pub(super) const fn hashes_of(part: usize) -> (u64, u64) {
 }
 
 /// The entries.
-pub struct Table {
+pub(crate) struct Table {
     parts: Vec<RwLock<Part>>,
     emptied: Emptied,
     len: AtomicUsize,
@@ -87,14 +87,14 @@ impl Table {
 
     /// The size of the entries in bytes, as a size limit counts it.
     #[must_use]
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let parts = self.parts.iter().map(RwLock::read);
         parts.map(|part| part.bytes() + part.len() * ENTRY_BYTES).sum()
     }
 
     /// The entry of a key.
     #[must_use]
-    pub fn get(&self, key: &[u8]) -> Option<Entry> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Entry> {
         self.lookup(hash(key), key)
     }
 
@@ -129,7 +129,7 @@ impl Table {
     }
 
     /// Finds an entry whose key has this hash, and that matches the predicate.
-    pub fn find(&self, hash: u64, matches: impl Fn(&Entry) -> bool) -> Option<Entry> {
+    pub(crate) fn find(&self, hash: u64, matches: impl Fn(&Entry) -> bool) -> Option<Entry> {
         self.part(hash).read().find(hash, matches).cloned()
     }
 
@@ -265,7 +265,7 @@ impl Table {
 
     /// Returns the numbers of hits and misses, or `None` if the table has no size limit.
     #[must_use]
-    pub fn hits(&self) -> Option<(u64, u64)> {
+    pub(crate) fn hits(&self) -> Option<(u64, u64)> {
         self.bound.get().map(Bound::hits)
     }
 
@@ -279,14 +279,14 @@ impl Table {
     /// The entries whose keys lie in a range, in their order. Those that change meanwhile may be read before the change
     /// or after it. The first call sorts all keys.
     #[must_use]
-    pub fn range(&self, keys: (End<&[u8]>, End<&[u8]>)) -> Vec<Entry> {
+    pub(crate) fn range(&self, keys: (End<&[u8]>, End<&[u8]>)) -> Vec<Entry> {
         self.read_all(self.keep_order().range(keys))
     }
 
     /// The entries whose keys start with `prefix`, in no particular order. Unlike [`Table::range`], this sorts all keys only
     /// once it has been called several times.
     #[must_use]
-    pub fn with_prefix(&self, prefix: &[u8]) -> Vec<Entry> {
+    pub(crate) fn with_prefix(&self, prefix: &[u8]) -> Vec<Entry> {
         if !prefix.is_empty() && self.prefix_search_count.fetch_add(1, Relaxed) == PREFIX_SCANS_MAX
         {
             self.keep_order();
@@ -303,13 +303,13 @@ impl Table {
 
     /// The number of entries.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len.load(Relaxed)
     }
 
     /// Whether there are none.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -319,12 +319,12 @@ impl Table {
     }
 
     /// The entries of a part at one moment.
-    pub fn entries_of(&self, part: usize) -> Vec<Entry> {
+    pub(crate) fn entries_of(&self, part: usize) -> Vec<Entry> {
         self.parts.get(part).map(|part| part.read().iter().cloned().collect()).unwrap_or_default()
     }
 
     /// All entries: those of each part at one moment, one part after the other.
-    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry> {
         (0..PARTS).flat_map(|part| self.entries_of(part))
     }
 }

@@ -12,7 +12,7 @@ use super::entry::Entry;
 
 /// The keys that a watch follows.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Keys {
+pub(crate) enum Keys {
     /// A single key.
     One(Vec<u8>),
     /// All keys that start with this prefix.
@@ -153,7 +153,7 @@ impl Watches {
 
 /// Returns the first key after all keys that start with `prefix`, or `None` if there is no such key.
 #[must_use]
-pub fn key_behind(prefix: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn key_behind(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
     let mut key = prefix.get(..=last)?.to_vec();
     *key.last_mut()? += 1;

@@ -28,12 +28,14 @@ pub mod control;
 mod error;
 mod evacuate;
 mod fate;
+#[cfg(starlings_fuzz)]
+#[doc(hidden)]
+pub mod fuzzing;
 mod host;
 mod key_report;
 mod kind;
 mod locator;
-#[doc(hidden)]
-pub mod proto;
+mod proto;
 mod report;
 mod residents;
 mod routes;

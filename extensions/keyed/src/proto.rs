@@ -50,24 +50,22 @@ use starlings_runtime::service::Changes;
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use candidates::Candidates;
-pub use candidates::{Mismatch, Shape};
+pub(crate) use candidates::{Mismatch, Shape};
 use late::LateActors;
 pub use report::{KindInfo, Move, MoveCause, RebalanceStatus};
 
 pub(crate) use shards::OPENING_MAX;
 use shards::{Context, Shards};
 pub(crate) use wire::{
-    Failure, IDS_PER_PAGE, Refusal, Rejection, ResidentAnswer, SHARDS_MAX, Shard, shard_of,
-};
-pub use wire::{
-    KIND_BYTES_MAX, SHARDS_MAX as SLOTS_MAX, Shard as Slot, kind_of, shard_of as slot_of,
+    Failure, IDS_PER_PAGE, KIND_BYTES_MAX, Refusal, Rejection, ResidentAnswer, SHARDS_MAX, Shard,
+    kind_of, shard_of,
 };
 use wire::{Mark, Name, Stage};
 
 /// What happens to the kinds, as this node sees them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Event {
+pub(crate) enum Event {
     /// For callers: the candidates of a kind agree on this; `None` if there are none.
     Shaped(Key, Option<Result<Shape, Mismatch>>),
     /// For callers: the pids that they have of a shard are void, and this is the way to it.
@@ -89,7 +87,7 @@ pub enum Event {
 
 /// The way to a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Route {
+pub(crate) enum Route {
     /// Nobody has it.
     #[default]
     Free,
@@ -101,7 +99,7 @@ pub enum Route {
 
 /// What a host has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     /// Run the actors of a shard, with [its values](State::take_values).
     Open(Shard),
     /// Take further values of a shard that is open.
@@ -120,7 +118,7 @@ pub enum Order {
 /// Why a kind was not declared. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum DeclareError {
+pub(crate) enum DeclareError {
     /// A node has one host for a kind.
     #[error(
         "this node already hosts a keyed actor type with this name: add the `Keyed` child to only one supervisor on each node"
@@ -135,11 +133,11 @@ pub enum DeclareError {
 }
 
 /// Where sends and events go.
-pub type Outbox = Vec<Output<Event>>;
+pub(crate) type Outbox = Vec<Output<Event>>;
 
 /// The kinds of all connected nodes.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     names: names::State,
     kinds: OrdMap<Key, Kind>,
     late: LateActors,
@@ -164,7 +162,7 @@ struct Kind {
 impl State {
     /// A node without kinds. `me` is any pid of it.
     #[must_use]
-    pub fn new(me: AnyPid) -> Self {
+    pub(crate) fn new(me: AnyPid) -> Self {
         let late = LateActors::default();
         let (paused_until, started_at) = (Duration::ZERO, Duration::ZERO);
         // Any actor of a shard may have changed.
@@ -184,7 +182,7 @@ impl State {
     ///
     /// # Errors
     /// Any [`DeclareError`].
-    pub fn declare(
+    pub(crate) fn declare(
         &mut self,
         now: Duration,
         (kind, shape): (&Key, Shape),
@@ -213,13 +211,13 @@ impl State {
 
     /// Whether this node takes shards of a kind.
     #[must_use]
-    pub fn is_active(&self, kind: &Key) -> bool {
+    pub(crate) fn is_active(&self, kind: &Key) -> bool {
         self.own_shards(kind).is_some_and(Shards::is_active)
     }
 
     /// Whether this node has lost a shard in a conflict, and has not [drained](State::drained) it yet.
     #[must_use]
-    pub fn has_lost(&self, kind: &Key, shard: Shard) -> bool {
+    pub(crate) fn has_lost(&self, kind: &Key, shard: Shard) -> bool {
         self.own_shards(kind).is_some_and(|shards| shards.has_lost(&self.names, shard))
     }
 
@@ -301,12 +299,12 @@ impl State {
     }
 
     /// The kinds that this node has declared, with their hosts.
-    pub fn own_hosts(&self) -> impl Iterator<Item = (&Key, &AnyPid)> {
+    pub(crate) fn own_hosts(&self) -> impl Iterator<Item = (&Key, &AnyPid)> {
         self.kinds.iter().filter_map(|(name, kind)| Some((name, kind.shards.as_ref()?.host())))
     }
 
     /// The actors of a shard have exited after [`Order::Drain`], and have left these values.
-    pub fn drained(
+    pub(crate) fn drained(
         &mut self,
         now: Duration,
         (kind, shard): (&Key, Shard),
@@ -317,7 +315,7 @@ impl State {
     }
 
     /// An actor has exited after its shard was given up, and has left these values.
-    pub fn hand_on(
+    pub(crate) fn hand_on(
         &mut self,
         now: Duration,
         (kind, shard): (&Key, Shard),
@@ -329,7 +327,7 @@ impl State {
     }
 
     /// An actor of `host` outlasts its shard. Each owner of the shard gets the latest note about it before it opens.
-    pub fn note_late(
+    pub(crate) fn note_late(
         &mut self,
         now: Duration,
         (kind, shard): (&Key, Shard),
@@ -345,7 +343,7 @@ impl State {
     }
 
     /// A late actor has exited, and what it has left was [handed on](State::hand_on).
-    pub fn forget_late(
+    pub(crate) fn forget_late(
         &mut self,
         now: Duration,
         (kind, shard): (&Key, Shard),
@@ -359,7 +357,7 @@ impl State {
     }
 
     /// Takes the values that have come for a shard of this node.
-    pub fn take_values(&mut self, kind: &Key, shard: Shard) -> Vec<Value> {
+    pub(crate) fn take_values(&mut self, kind: &Key, shard: Shard) -> Vec<Value> {
         let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());
         let Some(shards) = shards else { return Vec::new() };
         let Some(name) = shards.name_if_open(shard) else { return Vec::new() };
@@ -367,17 +365,22 @@ impl State {
     }
 
     /// Makes callers look up the pids of a shard again, because one of its actors has exited.
-    pub fn void_pids(&mut self, now: Duration, (kind, shard): (&Key, Shard), outbox: &mut Outbox) {
+    pub(crate) fn void_pids(
+        &mut self,
+        now: Duration,
+        (kind, shard): (&Key, Shard),
+        outbox: &mut Outbox,
+    ) {
         self.with_shards(now, kind, outbox, |shards, cx| shards.publish(cx, shard));
     }
 
     /// Rebalances the shards of a kind without waiting for a quiet time.
-    pub fn spread(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+    pub(crate) fn spread(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::spread);
     }
 
     /// Sets whether rebalancing must leave a shard on this node.
-    pub fn set_pinned(
+    pub(crate) fn set_pinned(
         &mut self,
         now: Duration,
         (kind, shard): (&Key, Shard),
@@ -389,19 +392,19 @@ impl State {
 
     /// The hosts of a kind on all connected nodes.
     #[must_use]
-    pub fn hosts(&self, kind: &Key) -> Vec<AnyPid> {
+    pub(crate) fn hosts(&self, kind: &Key) -> Vec<AnyPid> {
         self.kinds.get(kind).into_iter().flat_map(|kind| kind.candidates.hosts()).collect()
     }
 
     /// The kinds that have candidates, in order.
     #[must_use]
-    pub fn report(&self, now: Duration) -> Vec<KindInfo> {
+    pub(crate) fn report(&self, now: Duration) -> Vec<KindInfo> {
         self.kinds.iter().map(|(name, kind)| report::of(now, &self.names, name, kind)).collect()
     }
 
     /// The names below the shards, for tests and inspection.
     #[must_use]
-    pub const fn names(&self) -> &names::State {
+    pub(crate) const fn names(&self) -> &names::State {
         &self.names
     }
 

@@ -36,11 +36,11 @@ mod events;
 mod tests;
 
 use attempt::{Attempt, Stage};
-pub use events::{Input, Output, SessionKey, Side};
+pub(crate) use events::{Input, Output, SessionKey, Side};
 
 /// The sessions of one node.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     me: NodeId,
     /// How long an accepted dial may take until all its lanes have joined.
     join_timeout: Duration,
@@ -53,11 +53,11 @@ pub struct State {
 
 /// The maximum number of peers; further incoming peers are refused. Without a limit, a node that knows the cookie could
 /// connect under any number of names. The limit equals the size of the address book.
-pub const PEERS_MAX: usize = ADDRESSES_MAX;
+pub(crate) const PEERS_MAX: usize = ADDRESSES_MAX;
 
 /// The maximum number of nodes whose last session is remembered. If an entry is forgotten, this node may have to wait
 /// for that peer's silent period before the peer admits it again.
-pub const ENDED_MAX: usize = 4096;
+pub(crate) const ENDED_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 struct Peer {
@@ -76,7 +76,7 @@ impl State {
     /// A node without sessions. An accepted dial that has not joined all lanes after
     /// `join_timeout` is abandoned.
     #[must_use]
-    pub fn new(me: NodeId, join_timeout: Duration) -> Self {
+    pub(crate) fn new(me: NodeId, join_timeout: Duration) -> Self {
         let peers = OrdMap::new();
         let ended = OrdMap::new();
         Self { me, join_timeout, peers, ended, is_stopping: false }
@@ -84,34 +84,34 @@ impl State {
 
     /// When [`Input::Elapsed`] is due.
     #[must_use]
-    pub fn deadline(&self) -> Option<Duration> {
+    pub(crate) fn deadline(&self) -> Option<Duration> {
         let attempts = self.peers.values().filter_map(|peer| peer.attempt.as_ref());
         attempts.filter_map(|attempt| attempt.expires).min()
     }
 
     /// Whether there is no live session and no attempt.
     #[must_use]
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.peers.is_empty()
     }
 
     /// Whether a session with the node is live and not being closed.
     #[must_use]
-    pub fn is_connected(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_connected(&self, node: &NodeId) -> bool {
         let live = self.peers.get(node).and_then(|peer| peer.live.as_ref());
         live.is_some_and(|live| !live.is_closing)
     }
 
     /// Like [`State::is_connected`], for one incarnation of the node.
     #[must_use]
-    pub fn is_connected_with(&self, peer: &NodeInstance) -> bool {
+    pub(crate) fn is_connected_with(&self, peer: &NodeInstance) -> bool {
         let live = self.peers.get(&peer.node).and_then(|peer| peer.live.as_ref());
         live.is_some_and(|live| !live.is_closing && live.incarnation == peer.incarnation)
     }
 
     /// The id of the last session with the node, if that session has ended or is about to.
     #[must_use]
-    pub fn last_ended(&self, node: &NodeId) -> Option<u64> {
+    pub(crate) fn last_ended(&self, node: &NodeId) -> Option<u64> {
         match self.peers.get(node).and_then(|peer| peer.live.as_ref()) {
             Some(live) => live.is_closing.then_some(live.key.id),
             None => self.ended.get(node).copied(),
@@ -119,7 +119,7 @@ impl State {
     }
 
     /// Handles an input, and appends what the driver has to do to `outbox`.
-    pub fn handle(&mut self, now: Duration, input: Input, outbox: &mut Vec<Output>) {
+    pub(crate) fn handle(&mut self, now: Duration, input: Input, outbox: &mut Vec<Output>) {
         match input {
             Input::Connect { node, id, lanes } => self.on_connect(node, id, lanes, outbox),
             Input::Disconnect(node) => self.on_disconnect(&node, outbox),

@@ -22,33 +22,33 @@ impl State {
     ///
     /// # Errors
     /// [`TooMany`]; nothing is watched.
-    pub fn watch(&mut self, keys: Keys, subscriber: AnyPid) -> Result<u64, TooMany> {
+    pub(crate) fn watch(&mut self, keys: Keys, subscriber: AnyPid) -> Result<u64, TooMany> {
         self.store.watches_mut().add(keys, subscriber)
     }
 
     /// Cancels a watch. Returns `false` if it does not exist.
-    pub fn unwatch(&mut self, watch: u64) -> bool {
+    pub(crate) fn unwatch(&mut self, watch: u64) -> bool {
         self.store.watches_mut().remove(watch)
     }
 
     /// The keys of a watch, and its subscriber.
     #[must_use]
-    pub fn watched(&self, watch: u64) -> Option<(&Keys, &AnyPid)> {
+    pub(crate) fn watched(&self, watch: u64) -> Option<(&Keys, &AnyPid)> {
         self.store.watches().get(watch)
     }
 
     /// Marks a watch as lagging. Its subscriber gets nothing until `hold` and `release`.
-    pub fn lag(&mut self, watch: u64) {
+    pub(crate) fn lag(&mut self, watch: u64) {
         self.store.watches_mut().lag(watch);
     }
 
     /// Starts buffering the changes of a watch while its snapshot is collected.
-    pub fn hold(&mut self, watch: u64) {
+    pub(crate) fn hold(&mut self, watch: u64) {
         self.store.watches_mut().hold(watch);
     }
 
     /// Buffers a change. Returns `false` if this watch is not buffering.
-    pub fn keep(&mut self, watch: u64, key: &Arc<[u8]>, entry: Option<&Entry>) -> bool {
+    pub(crate) fn keep(&mut self, watch: u64, key: &Arc<[u8]>, entry: Option<&Entry>) -> bool {
         self.store.watches_mut().keep(watch, key, entry)
     }
 

@@ -7,7 +7,7 @@ use starlings_simulator::world::{
     Identity, NetworkConditions, Random, Step, World, run_all, seeds,
 };
 
-use crate::proto::state::Sizes;
+use crate::proto::interface::Sizes;
 use crate::proto::tests::invariants::agreement::CacheAgreement;
 use crate::proto::tests::machine::{Command, Event, Node};
 

@@ -12,8 +12,9 @@ use starlings_runtime::{AnyPid, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, OutputOf, Random};
 
 use crate::proto::entry::{Dot, Entry, Unstamped};
+use crate::proto::interface::Sizes;
 use crate::proto::state::{
-    Event as CacheEvent, Keys, Now, Outbox, Put, PutError, Saved, Sizes, State, Unsaved,
+    Event as CacheEvent, Keys, Now, Outbox, Put, PutError, Saved, State, Unsaved,
 };
 use crate::proto::table::PARTS;
 use crate::proto::{Change, Limit, Load, ReplicaId, with_later};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_simulator::world::{NetworkConditions, Random, World, run_all, seeds};
 
-use crate::proto::state::Sizes;
+use crate::proto::interface::Sizes;
 use crate::proto::tests::machine::{Command, Event, Node};
 
 const PERIOD: Duration = Duration::from_secs(1);

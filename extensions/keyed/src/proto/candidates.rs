@@ -28,7 +28,7 @@ pub(super) const FEW_NODES: usize = 4;
 
 /// What all nodes have to declare alike. Its fields are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shape {
+pub(crate) struct Shape {
     /// How many shards the kind has.
     pub slots: u16,
     /// The wire name of its actor.
@@ -41,7 +41,7 @@ pub struct Shape {
 /// Two nodes have declared a kind differently.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{} has {}, and {} has {}", .0[0].0, .0[0].1, .0[1].0, .0[1].1)]
-pub struct Mismatch(Box<[(NodeId, Shape); 2]>);
+pub(crate) struct Mismatch(Box<[(NodeId, Shape); 2]>);
 
 /// By their names.
 #[derive(Debug, Default)]

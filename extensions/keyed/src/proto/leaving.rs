@@ -12,14 +12,15 @@ use super::{Kind, Outbox, Route, State};
 
 impl State {
     /// This node is about to refuse calls: it takes no more shards, and gives its own to the hosts that stay.
-    pub fn withdraw(&mut self, now: Duration, outbox: &mut Outbox) {
+    #[cfg(test)]
+    pub(crate) fn withdraw(&mut self, now: Duration, outbox: &mut Outbox) {
         for kind in self.kinds.keys().cloned().collect::<Vec<_>>() {
             self.with_shards(now, &kind, outbox, Shards::withdraw);
         }
     }
 
     /// Stops taking shards of a kind. Those that this node has stay open until [`State::close_next`] closes them.
-    pub fn retire(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+    pub(crate) fn retire(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::retire);
     }
 
@@ -27,7 +28,7 @@ impl State {
     ///
     /// Returns `None` if no shard is left, or if no other node would take it and the host is not stopping. In the latter
     /// case, all shards close when such a node appears.
-    pub fn close_next(
+    pub(crate) fn close_next(
         &mut self,
         now: Duration,
         kind: &Key,
@@ -42,7 +43,7 @@ impl State {
     }
 
     /// Gives up all shards of a kind whose saved state this node cannot own, or takes shards again.
-    pub fn set_excluded(
+    pub(crate) fn set_excluded(
         &mut self,
         now: Duration,
         kind: &Key,
@@ -57,28 +58,28 @@ impl State {
     }
 
     /// Marks a retirement as an evacuation, which ends by itself when all other hosts withdraw too.
-    pub fn note_evacuated(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+    pub(crate) fn note_evacuated(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, |shards, _| shards.note_evacuated());
     }
 
     /// Whether this node takes no shards of a kind because of an evacuation.
     #[must_use]
-    pub fn is_evacuated(&self, kind: &Key) -> bool {
+    pub(crate) fn is_evacuated(&self, kind: &Key) -> bool {
         self.own_shards(kind).is_some_and(Shards::is_evacuated)
     }
 
     /// Takes shards of a kind again after [`State::retire`].
-    pub fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+    pub(crate) fn rejoin(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::rejoin);
     }
 
     /// Closes all shards of a kind on this node. [`Order::End`](super::Order::End) follows.
-    pub fn stop(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
+    pub(crate) fn stop(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, Shards::stop);
     }
 
     /// The host of a kind has exited before its shards had. These values were left in them.
-    pub fn abandon(
+    pub(crate) fn abandon(
         &mut self,
         now: Duration,
         kind: &Key,
@@ -90,7 +91,7 @@ impl State {
 
     /// Reports all casts that wait on this node as dead letters, and drops the notes about late actors. What remains is the
     /// state of actors.
-    pub fn drop_backlogs(&mut self, now: Duration, outbox: &mut Outbox) {
+    pub(crate) fn drop_backlogs(&mut self, now: Duration, outbox: &mut Outbox) {
         self.names.drop_backlogs();
         for name in self.names.names_with_values().cloned().collect::<Vec<_>>() {
             let mut values = self.names.take_values(&name);
@@ -102,20 +103,20 @@ impl State {
 
     /// Whether another node takes shards of a kind.
     #[must_use]
-    pub fn has_takers(&self, kind: &Key) -> bool {
+    pub(crate) fn has_takers(&self, kind: &Key) -> bool {
         self.has_remote_candidate(kind.as_str())
     }
 
     /// Whether this node has stopped taking shards of a kind, and still has some.
     #[must_use]
-    pub fn is_leaving(&self, kind: &Key) -> bool {
+    pub(crate) fn is_leaving(&self, kind: &Key) -> bool {
         self.own_shards(kind).is_some_and(Shards::is_leaving)
     }
 
     /// Whether all shards of a kind are open on other nodes, and this node has no values left for them. While the hosts do not
     /// all see each other, a shard without a known owner may be open on a host that is out of reach, and counts as such.
     #[must_use]
-    pub fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
+    pub(crate) fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
         let is_partitioned = self.is_partitioned(kind);
         for shard in 0..shards {
             let name = Name::of_shard(kind, shard);
@@ -146,7 +147,7 @@ impl State {
 
     /// Whether values wait here for a shard of another node, or for one that another node is to take.
     #[must_use]
-    pub fn is_handing_on(&self) -> bool {
+    pub(crate) fn is_handing_on(&self) -> bool {
         self.names.names_with_values().any(|name| match self.names.whereis(name) {
             Some(owner) => self.is_remote(&owner.pid),
             None => Name::parse(name).is_some_and(|(kind, _)| self.has_remote_candidate(kind)),

@@ -18,13 +18,13 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Shape;
 
 /// Longest name of a kind, in bytes. Together with a node name, it must fit into a cluster name.
-pub const KIND_BYTES_MAX: usize = 128;
+pub(crate) const KIND_BYTES_MAX: usize = 128;
 
 /// Most shards of a kind. Each shard is a name that all nodes hold.
-pub const SHARDS_MAX: u16 = 16_384;
+pub(crate) const SHARDS_MAX: u16 = 16_384;
 
 /// The number of a shard within its kind.
-pub type Shard = u16;
+pub(crate) type Shard = u16;
 
 /// Why a host does not do what it is asked for. Its variants are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,13 +74,13 @@ impl Failure {
 
 /// The name of a kind, if this is one.
 #[must_use]
-pub fn kind_of(text: &str) -> Option<Key> {
+pub(crate) fn kind_of(text: &str) -> Option<Key> {
     Key::new(text).ok().filter(|_| text.len() <= KIND_BYTES_MAX && !text.contains('/'))
 }
 
 /// The shard of a key, among so many. Only what stands before the first slash counts.
 #[must_use]
-pub fn shard_of(key: &str, shards: u16) -> Shard {
+pub(crate) fn shard_of(key: &str, shards: u16) -> Shard {
     let head = key.as_bytes().split(|byte| *byte == b'/').next().unwrap_or_default();
     Shard::try_from(xxh3_64(head) % u64::from(shards.max(1))).unwrap_or_default()
 }

@@ -51,8 +51,6 @@ pub(crate) enum Command {
     Unregister(Key),
     /// Monitors one group, or all groups.
     Monitor(Option<Key>),
-    /// Removes a monitor.
-    Demonitor(MonitorId),
     /// The program sends a message to a peer, so the changes that the session has not carried are sent ahead on two lanes.
     SendAhead(NodeInstance),
     /// Stops or restarts the servers of both services. While they are stopped, incoming messages are lost and nothing is
@@ -110,8 +108,6 @@ pub(crate) enum Event {
     Unregistered(Key),
     /// A monitor was created, with this initial snapshot.
     Monitored(MonitorId, Option<Key>, Vec<(Key, AnyPid)>),
-    /// A monitor was removed.
-    Demonitored(MonitorId),
 }
 
 /// A simulated node with a registry.
@@ -354,9 +350,6 @@ impl Node {
                     let monitored = groups.monitor(group.clone(), me, outbox);
                     said = monitored.ok().map(|(id, seen)| Event::Monitored(id, group, seen));
                 });
-            }
-            Command::Demonitor(id) => {
-                said = self.groups.demonitor(id).then_some(Event::Demonitored(id));
             }
             Command::SendAhead(to) => self.send_ahead(&to, outputs),
             Command::Serve(serves) => self.serves = serves,

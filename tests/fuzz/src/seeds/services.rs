@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
-use starlings_cache::proto::state::{Now, Outbox, Put, State};
+use starlings_cache::fuzzing::{Replica, replica};
+use starlings_keyed::fuzzing::{Hosting as _, declared};
 use starlings_registry::proto::FactKey;
 use starlings_registry::proto::names::{Claim, Fact, Seen, Value};
 use starlings_registry::{Key, Metadata};
@@ -12,12 +13,13 @@ use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::feed::{Feed, HAVE};
 use starlings_replication::proto::readers::Have;
 use starlings_replication::proto::{Input, Machine as _, Output};
+use starlings_runtime::NodeInstance;
 use starlings_runtime::service::Encoded;
 
 use super::encoded;
 use crate::joined;
 use crate::targets::handshake::instance;
-use crate::targets::services::{TOPIC, declared, refused};
+use crate::targets::services::{TOPIC, refused};
 use crate::targets::story::home;
 
 /// The header of a step in which the first peer sends a batch; see `targets::story`.
@@ -128,10 +130,10 @@ pub fn names() -> Vec<Vec<u8>> {
 
 /// The messages of a kind's host, which owns all shards, closes them, and sends their values.
 pub fn keyed() -> Vec<Vec<u8>> {
-    let (mut state, mut outbox) = (declared("b@h"), Vec::new());
+    let (mut state, mut outbox) = (declared(home("b@h")), Vec::new());
     state.handle(Duration::ZERO, Input::Up { home: home("a@h"), version: 2 }, &mut outbox);
     state.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
-    state.stop(Duration::ZERO, &key("carts"), &mut outbox);
+    state.stop_hosting(&mut outbox);
     state.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
     let sent = outbox.into_iter().filter_map(|output| match output {
         Output::Send { bytes, .. } => Some(bytes),
@@ -178,10 +180,14 @@ pub fn presence() -> Vec<Vec<u8>> {
 
 /// The messages of a cache replica that starts ahead of a new one, writes, removes, and is asked for a full sync.
 pub fn cache() -> Vec<Vec<u8>> {
+    cache_with(replica)
+}
+
+fn cache_with<R: Replica>(new: fn(NodeInstance) -> R) -> Vec<Vec<u8>> {
     let (a, b) = (instance("a@h"), instance("b@h"));
-    let mut replicas = [State::new(a.clone(), 1), State::new(b.clone(), 1)];
+    let mut replicas = [new(a.clone()), new(b.clone())];
     let (mut sent, mut flying) = (Vec::new(), Vec::new());
-    let mut act = |replica: usize, act: &mut dyn FnMut(&mut State, &mut Outbox)| {
+    let mut act = |replica: usize, act: &mut dyn FnMut(&mut R, &mut Vec<Output<R::Event>>)| {
         let mut outbox = Vec::new();
         act(&mut replicas[replica], &mut outbox);
         let bytes = outbox.into_iter().filter_map(|output| match output {
@@ -192,9 +198,7 @@ pub fn cache() -> Vec<Vec<u8>> {
         std::mem::take(&mut flying)
     };
     let mut put = |key: &[u8], ttl| {
-        let (now, put) =
-            (Now { at: Duration::ZERO, wall_ms: 1 }, Put { value: b"v", form: 7, ttl });
-        act(1, &mut |state, outbox| state.put(now, key, &put, outbox).expect("it is short"))
+        act(1, &mut |state, outbox| state.write(Duration::ZERO, key, ttl, outbox))
     };
     put(b"key", None);
     put(b"other", Some(Duration::from_secs(9)));
@@ -221,9 +225,8 @@ pub fn cache() -> Vec<Vec<u8>> {
         for replica in [0, 1] {
             on_their_way.extend(act(replica, &mut |state, outbox| {
                 if replica == 1 && round % 4 == 0 {
-                    let (at, put) = (now, Put { value: b"new", form: 0, ttl: None });
-                    let _ = state.put(Now { at, wall_ms: 2 }, b"key", &put, outbox);
-                    state.remove(b"other", outbox);
+                    state.write(now, b"key", None, outbox);
+                    state.delete(b"other", outbox);
                 }
                 state.handle(now, Input::Elapsed, outbox);
             }));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Serialize, de::DeserializeOwned};
-use starlings_transport::proto::session::{Facts, IdleRules, Input, Output, Sequence, State};
+use starlings_transport::fuzzing::{Facts, IdleRules, Input, Output, Sequence, State};
 use starlings_transport::wire::{Fragment, Goodbye, Idle, NewPulse, Pulse, decode};
 
 use crate::parts;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use starlings_runtime::Envelope;
-use starlings_transport::proto::bulk::{FRAGMENT_BYTES, Incoming, Outgoing};
+use starlings_transport::fuzzing::{FRAGMENT_BYTES, Incoming, Outgoing};
 use starlings_transport::wire::Fragment;
 
 use crate::parts;

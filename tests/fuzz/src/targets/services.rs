@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use starlings_cache::proto::state::{Now, Put, State};
-use starlings_keyed::proto::{self as keyed, Shape};
+use starlings_cache::fuzzing::{Replica as _, replica};
+use starlings_keyed::fuzzing::{Hosting as _, declared};
 use starlings_pubsub::fuzzing as pubsub;
 use starlings_registry::proto::{groups, names};
 use starlings_registry::{Key, Metadata};
@@ -36,8 +36,8 @@ pub(crate) fn refused(service: &str, bytes: &[u8]) -> usize {
     match service {
         "directory" => Story::of(bytes, Directory::new(me)).refused,
         "groups" => Story::of(bytes, groups::State::new(me)).refused,
-        "cache" => Story::of(bytes, State::new(me.instance().clone(), 1)).refused,
-        "keyed" => Story::of(bytes, declared("a@h")).refused,
+        "cache" => Story::of(bytes, replica(me.instance().clone())).refused,
+        "keyed" => Story::of(bytes, declared(me)).refused,
         "topics" => Story::of(bytes, pubsub::topics(me, TOPIC)).refused,
         "presence" => Story::of(bytes, pubsub::presence(me, TOPIC)).refused,
         _ => Story::of(bytes, names::State::new(me)).refused,
@@ -91,37 +91,20 @@ pub fn names(bytes: &[u8]) {
     }
 }
 
-/// A node that has declared a kind while it was alone.
-pub(crate) fn declared(node: &str) -> keyed::State {
-    let (mut state, kind) = (keyed::State::new(home(node)), Key::new("carts").expect("a key"));
-    let (shape, host) =
-        (Shape { slots: 4, actor: "cart".to_owned(), has_residents: false }, home(node).sibling(1));
-    state
-        .declare(Duration::ZERO, (&kind, shape), &host, false, &mut Vec::new())
-        .expect("it is the first");
-    state
-}
-
 /// Messages about shards, their hosts and their values.
 pub fn keyed(bytes: &[u8]) {
-    let kinds = Story::of(bytes, declared("a@h")).machine.report(Duration::ZERO);
+    let kinds = Story::of(bytes, declared(home("a@h"))).machine.kinds();
     let mut nodes = kinds.iter().flat_map(|kind| kind.nodes.keys());
     assert!(nodes.all(|node| node.as_str() == "a@h"), "nothing is left of a node that is gone");
 }
 
 /// Messages of replicas of a cache.
 pub fn cache(bytes: &[u8]) {
-    let mut state = State::new(home("a@h").instance().clone(), 1);
-    let put = |state: &mut State, at| {
-        let (now, put) =
-            (Now { at, wall_ms: 1_700_000_000_000 }, Put { value: b"v", form: 0, ttl: None });
-        state.put(now, b"key", &put, &mut Vec::new()).expect("it is short");
-    };
-    put(&mut state, Duration::ZERO);
+    let mut state = replica(home("a@h").instance().clone());
+    state.write(Duration::ZERO, b"key", None, &mut Vec::new());
     let mut state = Story::tell(bytes, state, Lives::Last).machine;
-    put(&mut state, Duration::from_secs(1_000_000));
-    let entry = state.table().get(b"key");
-    assert!(entry.is_some_and(|entry| entry.value() == b"v"), "a write of this node's own is read");
+    state.write(Duration::from_secs(1_000_000), b"key", None, &mut Vec::new());
+    assert!(state.is_written(b"key"), "a write of this node's own is read");
 }
 
 /// Messages about subscriptions and events.

@@ -7,7 +7,7 @@ use crate::wire::Refusal;
 
 /// Identifies a dial or session among those with one peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SessionKey {
+pub(crate) struct SessionKey {
     /// Which end this node is.
     pub side: Side,
     /// The random id that the dialler chose.
@@ -16,7 +16,7 @@ pub struct SessionKey {
 
 /// Which end of a session this node is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Side {
+pub(crate) enum Side {
     /// This node dialled.
     Dialled,
     /// The peer dialled.
@@ -25,7 +25,7 @@ pub enum Side {
 
 /// An event that affects the sessions of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Input {
+pub(crate) enum Input {
     /// This node wants a session. If a dial is needed, `id` becomes the id of the session. The answer is
     /// [`Output::Dial`], [`Output::Busy`] or [`Output::Connected`].
     Connect {
@@ -87,7 +87,7 @@ pub enum Input {
 
 /// What the driver has to do, or the answer to an input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Output {
+pub(crate) enum Output {
     /// Dial all lanes, the control lane first.
     Dial {
         /// The peer.

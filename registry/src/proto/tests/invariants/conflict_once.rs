@@ -44,8 +44,7 @@ impl ConflictOnce {
             | Event::Joined(..)
             | Event::LeftOnce(..)
             | Event::Refused(_)
-            | Event::Monitored(..)
-            | Event::Demonitored(_) => {}
+            | Event::Monitored(..) => {}
         }
         Ok(())
     }

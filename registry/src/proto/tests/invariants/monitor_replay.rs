@@ -60,7 +60,6 @@ impl MonitorReplay {
                 let replay = Replay { group: group.clone(), members };
                 self.replays.insert((me.clone(), *id), replay);
             }
-            Event::Demonitored(id) => drop(self.replays.remove(&(me.clone(), *id))),
             Event::Group { group, pid, change, monitors } => {
                 // The node's own monitor exists from the start, so it has no snapshot.
                 let view = || Replay { group: None, members: Members::new() };

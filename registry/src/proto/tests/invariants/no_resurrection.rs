@@ -106,8 +106,7 @@ impl Invariant<Node> for NoResurrection {
                 | Event::Registered(..)
                 | Event::Refused(_)
                 | Event::Unregistered(_)
-                | Event::Monitored(..)
-                | Event::Demonitored(_) => {}
+                | Event::Monitored(..) => {}
             }
         }
         if let Input::NodeDown(peer) = &step.input {

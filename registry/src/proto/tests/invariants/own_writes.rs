@@ -40,8 +40,7 @@ impl Invariant<Node> for RegistryOwnWrites {
             | Event::Lost { .. }
             | Event::Spawned(_)
             | Event::Refused(_)
-            | Event::Monitored(..)
-            | Event::Demonitored(_) => false,
+            | Event::Monitored(..) => false,
         });
         wrong.map_or(Ok(()), |event| Err(format!("{event:?} does not show")))
     }

@@ -13,7 +13,7 @@ use starlings_runtime::service::Encoded;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{ChildInstance, Command, Cx, Event, Message, Placer, Service, child_of};
-use crate::proto::{self, Order, Outbox, Route, Shape, Slot, State};
+use crate::proto::{self, Order, Outbox, Route, Shape, Shard, State};
 
 /// How long a caller waits for a pid before it asks again.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
@@ -26,11 +26,11 @@ const HAS_EXITED: &str = "has exited";
 #[derive(Debug, Clone)]
 pub(crate) enum RoutingMessage {
     /// Asks a host for the pid of a shard's actor. The number counts the changes of the shard's route.
-    Find(AnyPid, Slot, u64),
+    Find(AnyPid, Shard, u64),
     /// The reply to `Find`: its fields, followed by the pid.
-    Found(AnyPid, Slot, u64, AnyPid),
+    Found(AnyPid, Shard, u64, AnyPid),
     /// A cast to an actor.
-    Cast(Slot, AnyPid),
+    Cast(Shard, AnyPid),
 }
 
 /// The keyed actor service of one node, with its host, actors and callers.
@@ -42,18 +42,18 @@ pub(crate) struct Shards {
     /// The host's mailbox, with the time at which the host handles each message.
     mailbox: VecDeque<(Duration, Mail)>,
     /// For each shard, the last order that changed its stage, and its actor.
-    slots: BTreeMap<Slot, (Order, ChildInstance)>,
+    slots: BTreeMap<Shard, (Order, ChildInstance)>,
     /// The actors that outlast their shards, with the time at which each exits.
-    late: BTreeMap<Slot, (Duration, ChildInstance)>,
+    late: BTreeMap<Shard, (Duration, ChildInstance)>,
     /// The values of the open shards that wait for a late actor.
-    awaiting: BTreeMap<Slot, Vec<Value>>,
-    routes: BTreeMap<Slot, Known>,
+    awaiting: BTreeMap<Shard, Vec<Value>>,
+    routes: BTreeMap<Shard, Known>,
 }
 
 #[derive(Debug)]
 enum Mail {
     Order(Order),
-    Find(NodeInstance, Slot, u64),
+    Find(NodeInstance, Shard, u64),
 }
 
 /// The callers' route to a shard, and the casts that are waiting for it.
@@ -128,7 +128,7 @@ impl Shards {
         }
     }
 
-    fn start_unless_awaiting(&mut self, cx: &mut Cx, slot: Slot) {
+    fn start_unless_awaiting(&mut self, cx: &mut Cx, slot: Shard) {
         let mut values = self.awaiting.remove(&slot).unwrap_or_default();
         values.extend(self.state.take_values(&self.kind, slot));
         let has = |key| values.iter().any(|value| value.key == key);
@@ -141,7 +141,7 @@ impl Shards {
     }
 
     /// Gives up a shard whose actor keeps running.
-    fn leave_behind(&mut self, cx: &mut Cx, slot: Slot) {
+    fn leave_behind(&mut self, cx: &mut Cx, slot: Shard) {
         let (_, instance) = self.slots.remove(&slot).expect("a slot that was opened");
         self.late.insert(slot, (cx.now + cx.setup.late, instance));
         let host = self.host.clone().expect("a host");
@@ -162,12 +162,12 @@ impl Shards {
         }
     }
 
-    fn start(&mut self, cx: &mut Cx, slot: Slot, values: Vec<Value>) {
+    fn start(&mut self, cx: &mut Cx, slot: Shard, values: Vec<Value>) {
         let pid = cx.spawn();
         self.slots.insert(slot, (Order::Open(slot), ChildInstance::begin(cx, slot, pid, values)));
     }
 
-    fn advance_instance(&mut self, cx: &mut Cx, slot: Slot) {
+    fn advance_instance(&mut self, cx: &mut Cx, slot: Shard) {
         let Some((stage, instance)) = self.slots.get_mut(&slot) else { return };
         let (stage, Some(values)) = (*stage, instance.advance(cx)) else { return };
         self.slots.remove(&slot);
@@ -206,7 +206,7 @@ impl Shards {
     }
 
     /// Sends the casts that are waiting for a shard, or asks its host for the pid.
-    fn send_casts(&mut self, cx: &mut Cx, slot: Slot, found: Option<AnyPid>) {
+    fn send_casts(&mut self, cx: &mut Cx, slot: Shard, found: Option<AnyPid>) {
         let Some(known) = self.routes.get_mut(&slot).filter(|known| known.casts > 0) else {
             return;
         };
