@@ -314,6 +314,20 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
 
 /// Goal: thousands of actors that exit at once on several nodes leave no names or group members behind.
 // promise: name.death
+#[test]
+fn the_name_of_an_actor_that_exits_becomes_free_on_all_nodes() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        let owner = leader(&nodes[0]).await;
+        nodes[0].names().register(NAME, &owner).unwrap();
+        on_all(&nodes, has_name(&owner)).await;
+
+        nodes[0].kill(&owner);
+        on_all(&nodes, is_free).await;
+    });
+}
+
+// promise: name.death
 // promise: group.death: An actor that exits leaves all its groups permanently.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real time"]

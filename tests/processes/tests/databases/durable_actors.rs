@@ -9,7 +9,6 @@ use starlings::supervision::SupervisorSpec;
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
-use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{admin_of, listening, node_with, node_with_jobs};
