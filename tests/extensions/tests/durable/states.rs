@@ -158,7 +158,7 @@ fn a_cleared_state_is_not_listed_and_its_actor_still_recognizes_repeats() {
 
 #[test]
 #[ignore = "very slow"]
-fn a_removal_that_races_the_first_send_never_deletes_an_outbox() {
+fn a_removal_that_races_the_first_send_never_deletes_its_message() {
     on_three(seeds(1), async |world, [a, _, c]| {
         let states = c.tables().keyed_states::<Account>("accounts");
         let (late, mut sent_count) = (a.keyed::<Account>("late").get("k"), 0);
