@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError, spec};
 
 #[doc(hidden)]

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::panic::Location;
 use std::time::Duration;
 
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 use tokio::time::Instant;
 
 /// The error that `until` returns if its condition does not become true in time.

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use starlings_replication::AheadLog;
 use starlings_replication::proto::facts::Facts;
 use starlings_runtime::Node;
-use starlings_runtime::service::Ahead;
+use starlings_runtime::internal::services::Ahead;
 
 use crate::proto::FactKey;
 

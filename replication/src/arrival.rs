@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::DELAY_NOTICE_INTERVAL;
+use starlings_runtime::internal::services::{DELAY_NOTICE_INTERVAL, NodeForServices};
 use starlings_runtime::{Escaped, Node, NodeInstance};
 use tokio::time::timeout;
 

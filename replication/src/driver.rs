@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::{NodeForServices, Platform};
 use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
 use tokio::time::Instant;
 

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::Topic;
+use starlings_runtime::internal::services::{NodeForServices, Topic};
 use starlings_runtime::{Node, NodeId, Reply};
 
 use crate::proto::batch::{self, Batch, Message, Need};

@@ -225,9 +225,8 @@ impl SpawnError {
     }
 
     /// Whether this stands for a message to an id that no resident has.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_no_resident(&self) -> bool {
+    pub(crate) fn is_no_resident(&self) -> bool {
         matches!(self, Self::InitFailed(reason) if reason.class() == ExitClass::NoResident)
     }
 

@@ -46,10 +46,8 @@ fn is_control(character: char) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        CallError, CastError, ConnectError, DownReason, ExitReason, OutletError, RunError,
-        SpawnError,
-    };
+    use crate::remote::carrier::OutletError;
+    use crate::{CallError, CastError, ConnectError, DownReason, ExitReason, RunError, SpawnError};
 
     /// Goal: whatever untrusted text they contain, errors and reasons display as one line without control characters.
     #[test]

@@ -3,8 +3,7 @@
 mod courier;
 mod directory;
 mod flush;
-#[doc(hidden)]
-pub mod generated;
+pub(crate) mod generated;
 mod guest;
 mod inlet;
 mod keeper;
@@ -74,7 +73,7 @@ pub use starlings_macros::hosted;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # use starlings_runtime::{Incarnation, NodeInstance, NodeParts};
+/// # use starlings_runtime::{Incarnation, NodeInstance, internal::builder::NodeParts};
 /// # let instance = NodeInstance { node: "a@h".parse()?, incarnation: Incarnation(1) };
 /// # let node = NodeParts::new(instance).start();
 /// let (pid, printer) = interop::spawn(&node, Printer, ()).await?;

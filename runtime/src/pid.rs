@@ -66,9 +66,8 @@ impl AnyPid {
     }
 
     /// The pid of another actor of the same node. For a local actor, this writes no memory that other threads share.
-    #[doc(hidden)]
     #[must_use]
-    pub fn sibling(&self, serial: u64) -> Self {
+    pub(crate) fn sibling(&self, serial: u64) -> Self {
         Self { home: self.home().alias_or_clone(), serial }
     }
 

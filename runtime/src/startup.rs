@@ -23,7 +23,6 @@ impl NodeParts {
     }
 
     /// Like [`NodeParts::start`], on a platform that may be simulated.
-    #[doc(hidden)]
     #[must_use]
     pub fn start_on(self, platform: Platform) -> Node {
         let node = self.assemble(platform, &PORTS);

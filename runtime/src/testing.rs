@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Wake;
 use std::time::Duration;
 
-use crate::{Incarnation, Node, NodeInstance, NodeParts};
+use crate::node::parts::NodeParts;
+use crate::{Incarnation, Node, NodeInstance};
 
 /// How long a test waits for a condition. Only a failing test waits that long, even on a busy machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);

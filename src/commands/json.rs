@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
-use starlings_runtime::service::Invoker;
+use starlings_runtime::internal::inspection::{Invoker, NodeForInspection};
 use starlings_runtime::{Actor, AnyPid, BoxFuture, Call, Node, Origin, Pid, Remote, Reply};
 
 use super::{Answer, Refusal, Typed};

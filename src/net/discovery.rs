@@ -7,6 +7,7 @@ use starlings_discovery::{
     Discovery, DiscoveryStrategy, LocalNode, Locator, Machine, Mapper, NAMES_PURPOSE, PURPOSE,
     StrategyStatus, UrlError, parse,
 };
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Node};
 use starlings_transport::{Transport, reconnect};
 

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 
 use starlings_discovery::{Ipv4Listener, is_local};
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Escaped, Node, NodeId};
 use starlings_transport::Responder;
 

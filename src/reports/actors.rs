@@ -10,8 +10,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{HandlerRuns, Seen};
+use starlings_runtime::internal::inspection::{HandlerRuns, NodeForInspection, Seen};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::Instant;
 
 use super::cluster_names::{ActorRows, ClusterNames};

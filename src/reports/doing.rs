@@ -1,7 +1,7 @@
 //! What an actor is doing, as cells of several reports, and the report `waits`, which lists the actors that wait for others.
 
 use starlings_replication::{Cell, Reports};
-use starlings_runtime::service::{AwaitedCall, Seen};
+use starlings_runtime::internal::inspection::{AwaitedCall, NodeForInspection, Seen};
 
 /// The given column names, followed by those of [`cells`], and by any after a semicolon.
 macro_rules! columns_after {

@@ -7,6 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports};
 use starlings_runtime::Node;
+use starlings_runtime::internal::inspection::NodeForInspection;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

@@ -15,8 +15,8 @@ use std::task::Poll;
 
 use parking_lot::Mutex;
 use starlings_runtime::BoxFuture;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::Platform;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet, yield_now};
 

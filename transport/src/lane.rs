@@ -13,8 +13,8 @@
 //! cost its sender a system call, and nothing would ever be batched.
 
 use parking_lot::Mutex;
-use starlings_runtime::service::WaitList;
-use starlings_runtime::{Envelope, LaneKey, Urgency, WireError};
+use starlings_runtime::internal::transport::{EnvelopeForTransport, Urgency, WaitList};
+use starlings_runtime::{Envelope, LaneKey, WireError};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};
@@ -135,19 +135,19 @@ enum Phase {
 /// envelope: returning it through memory takes a tenth of the time of a small cast.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum AppendError {
-    /// See [`Overloaded`](starlings_runtime::OutletError::Overloaded).
+    /// See [`Overloaded`](starlings_runtime::internal::transport::OutletError::Overloaded).
     Overloaded,
-    /// See [`Busy`](starlings_runtime::OutletError::Busy).
+    /// See [`Busy`](starlings_runtime::internal::transport::OutletError::Busy).
     Busy,
     /// Like `Busy`, but the request must wait for the bulk lane instead of its sender's usual lane.
     BulkBusy,
-    /// See [`Closed`](starlings_runtime::OutletError::Closed).
+    /// See [`Closed`](starlings_runtime::internal::transport::OutletError::Closed).
     Closed,
-    /// See [`Idle`](starlings_runtime::OutletError::Idle).
+    /// See [`Idle`](starlings_runtime::internal::transport::OutletError::Idle).
     Idle,
-    /// See [`TooLarge`](starlings_runtime::OutletError::TooLarge).
+    /// See [`TooLarge`](starlings_runtime::internal::transport::OutletError::TooLarge).
     TooLarge,
-    /// See [`Encode`](starlings_runtime::OutletError::Encode).
+    /// See [`Encode`](starlings_runtime::internal::transport::OutletError::Encode).
     Encode(WireError),
     /// The hard limit is exceeded: the session has to end.
     Overflowed,

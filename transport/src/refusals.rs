@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use starlings_runtime::Escaped;
-use starlings_runtime::service::{LogLimit, LogRate};
+use starlings_runtime::internal::services::{LogLimit, LogRate};
 
 /// The kind of rejection for connections that did not authenticate in time.
 pub(crate) const AUTH_TIMED_OUT: &str = "the client did not authenticate in time";

@@ -12,7 +12,7 @@ use std::future::Future;
 use std::io;
 
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::Platform;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 

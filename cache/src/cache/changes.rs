@@ -15,8 +15,8 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::RequestEnd;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, RequestEnd};
 use starlings_runtime::{AnyPid, ExitReason, Node, actor};
 use tokio::sync::mpsc;
 

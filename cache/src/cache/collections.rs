@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::{Form, decode_kept, encode_kept};
+use starlings_runtime::internal::services::{Form, decode_kept, encode_kept};
 
 use super::{Cache, CacheEntry, CacheError};
 use crate::proto::state::{Put, PutError};

@@ -14,7 +14,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::batch::{self, Batch, Need};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, Node, NodeId, Reply};
 
 use super::collections::{collection_of, prefix};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::disk::{self, Failure};
-use starlings_runtime::service::{Problem, RetryPolicy};
+use starlings_runtime::internal::services::{NodeForServices, Problem, RetryPolicy};
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
 use tokio::sync::Mutex;
 use tokio::task::coop::consume_budget;

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Service, detached_child};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Lasting, Problem, RetryPolicy};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem, RetryPolicy};
 use starlings_runtime::{
     ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor, SupervisorSpec,
     actor, spec,

@@ -1,6 +1,7 @@
 //! The wall clock, for the stamps of writes.
 
 use starlings_runtime::Node;
+use starlings_runtime::internal::services::NodeForServices;
 
 /// Milliseconds since 1970. It may jump, which the hybrid clock tolerates.
 pub(super) fn wall_ms(node: &Node) -> u64 {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use starlings_replication::proto::subscriptions::TooMany;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 
 use super::changes::WatchEvent;

@@ -3,7 +3,7 @@
 //! Invariant: the file, the changes that a save has taken, and these changes together equal what the replica holds. So
 //! there are never more changes than writes on disk and in memory, however long saves keep failing.
 
-use starlings_runtime::ordered::{Entry as Slot, OrdMap};
+use starlings_runtime::internal::ordered::{Entry as Slot, OrdMap};
 
 use super::entry::{Dot, Entry};
 

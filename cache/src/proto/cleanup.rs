@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::peers::Peers;
 use super::replicas::{Replica, Replicas};

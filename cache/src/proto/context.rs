@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::entry::{Dot, Share};
 use super::missing::Missing;

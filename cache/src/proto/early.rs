@@ -3,7 +3,7 @@
 //! An early value outlives all operations that were in the log when it was sent, so those operations need no further value.
 //! A reader that lags therefore gets one value of a key on its way through the backlog, however often the key was rewritten.
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 /// An early value that was put into a message.
 #[derive(Debug, Clone, Copy)]

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::clock::Stamp;
 use super::entry::Entry;

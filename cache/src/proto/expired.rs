@@ -1,7 +1,7 @@
 //! The stamps of expired writes that are ahead of this replica's clock. Other replicas may hold those writes a moment
 //! longer, so a new write to the same key must be stamped above them.
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::clock::{Clock, Stamp};
 

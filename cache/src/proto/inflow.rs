@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use starlings_runtime::NodeInstance;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 
 #[derive(Debug, Default)]
 pub(super) struct Inflow {

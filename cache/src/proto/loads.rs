@@ -4,7 +4,7 @@
 //! is therefore not stored if one arrived during the load, whatever has become of that write. Once stored, and until all
 //! replicas have it, the value is removed by any concurrent removal of its key.
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::clock::Stamp;
 use super::entry::Dot;

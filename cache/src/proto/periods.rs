@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::entry::{Dot, Entry, Period, millis_up};
 use super::table::hash;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::changes::{Change, Changes};
 use super::clock::Stamp;

@@ -11,7 +11,7 @@ use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::readers::{Have as Cursor, Readers};
 use starlings_runtime::NodeInstance;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::content::Content;
 use super::context::{CausalContext, Gone};

@@ -1,6 +1,6 @@
 //! Entries that are due for eviction, but are held until other replicas have received them.
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::entry::Dot;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::entry::Entry;
 

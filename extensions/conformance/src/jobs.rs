@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
+use starlings::runtime::internal::services::NodeForServices;
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobState, QueueHandle};
 use tokio::sync::oneshot;

@@ -4,8 +4,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::outlasts;
+use starlings_runtime::internal::jobs::CxForJobs;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, PidForServices, outlasts};
 use starlings_runtime::{Actor, AnyPid, Cx, Down, ExitReason, Node, Reply, Timeout};
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use starlings_runtime::Node;
-use starlings_runtime::service::Phase;
+use starlings_runtime::internal::services::{NodeForServices, Phase};
 use tokio::sync::watch;
 
 /// How long a wait may still take when the time for jobs is used up. It covers a report and its commit, so that one stuck job

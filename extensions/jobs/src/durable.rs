@@ -1,7 +1,7 @@
 //! Jobs and reminders within the handlers of durable actors.
 
 use starlings_runtime::Cx;
-use starlings_runtime::service::{after_commit, refuse_commit};
+use starlings_runtime::internal::durable::{after_commit, refuse_commit};
 use starlings_tables::durable::Durable;
 use starlings_tables::durable::generated::{ReminderId, add_change, revoke_ticket};
 

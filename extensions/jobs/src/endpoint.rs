@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_registry::{Metadata, Registry as _};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, BoxFuture, CallError, Node, PendingCall, Pid};
 use tokio::time::timeout;
 

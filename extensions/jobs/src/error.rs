@@ -1,7 +1,7 @@
 //! The errors of queues, reminders and pools.
 
 use starlings_runtime::Escaped;
-use starlings_runtime::service::StoreError;
+use starlings_runtime::internal::services::StoreError;
 use starlings_tables::TableError;
 
 use crate::proto::wire::Failure;

@@ -4,7 +4,7 @@ use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use starlings_runtime::service::ReadBack;
+use starlings_runtime::internal::services::{NodeForServices, ReadBack};
 use starlings_runtime::{BoxFuture, Node, RemoteFunction};
 use starlings_tables::{NoTables, OwnerFence, TableError, Tables, Tx};
 

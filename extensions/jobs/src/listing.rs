@@ -7,6 +7,7 @@ use std::future::IntoFuture;
 use std::time::Duration;
 
 use starlings_replication::{Cell, Rows};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, ExitReason, Node};
 
 use crate::builder::store_of;

@@ -3,7 +3,7 @@
 use std::future::IntoFuture;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use starlings_runtime::service::StoreError;
+use starlings_runtime::internal::services::{NodeForServices, StoreError};
 use starlings_runtime::{BoxFuture, TraceContext};
 use starlings_tables::{TableError, Tx};
 

@@ -7,7 +7,9 @@ use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::service::{OpenCall, RetryPolicy, SHUTDOWN_DEFAULT, StoreError};
+use starlings_runtime::internal::services::{
+    NodeForServices, OpenCall, RetryPolicy, SHUTDOWN_DEFAULT, StoreError,
+};
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Shutdown, Supervisor,
     spec,

@@ -10,8 +10,8 @@
 use std::sync::Once;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{LogRate, Problem};
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::{LogRate, NodeForServices, Problem};
 use starlings_runtime::{Escaped, Node};
 use tokio::time::timeout;
 

@@ -10,7 +10,7 @@ mod dispatcher;
 
 use std::time::Duration;
 
-use starlings_runtime::service::Problem;
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::{ChildSpec, Node, Shutdown, spec};
 use starlings_tables::TableError;
 

@@ -21,8 +21,10 @@ use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_registry::DEFAULT_SCOPE;
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
+use starlings_runtime::internal::hosting::{CxForHosting, Namespace};
+use starlings_runtime::internal::jobs::RefForJobs;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::{NodeForServices, ReadBack, decode_kept};
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };

@@ -15,8 +15,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::SHUTDOWN_DEFAULT;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, SHUTDOWN_DEFAULT};
 use starlings_runtime::{
     AnyPid, BoxFuture, ChildSpec, ExitReason, Node, RemoteFunction, Shutdown, spec,
 };

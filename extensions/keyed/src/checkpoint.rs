@@ -5,7 +5,8 @@ use std::fmt;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::{Encoded, Problem, ReadBack, StoreError};
+use starlings_runtime::internal::hosting::{CxForHosting, Encoded};
+use starlings_runtime::internal::services::{NodeForServices, Problem, ReadBack, StoreError};
 use starlings_runtime::{Actor, Cx, Escaped, Node, SpawnError};
 
 use crate::host::{Receipt, Recorders};

@@ -12,7 +12,8 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::batch::{Batch, Need};
-use starlings_runtime::service::{CAST_WAIT_MAX, Encoded};
+use starlings_runtime::internal::hosting::{CAST_WAIT_MAX, Encoded};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, CALL_TIMEOUT_DEFAULT, CallError, Node, NodeId, NodeInstance};
 
 use crate::service::SERVICE_NAME;

@@ -1,6 +1,7 @@
 //! The errors of keyed actors.
 
 use starlings_registry::KeyError;
+use starlings_runtime::internal::hosting::SpawnErrorForHosting;
 use starlings_runtime::{CallError, CastError, Escaped, NodeId, SpawnError};
 
 use crate::proto::KIND_BYTES_MAX;

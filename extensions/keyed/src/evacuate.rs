@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_runtime::internal::hosting::NodeForHosting;
 use starlings_runtime::{CALL_TIMEOUT_MAX, Node, Pid};
 use tokio::time::timeout;
 

@@ -1,5 +1,6 @@
 //! The method with which a resident's `terminate` tells its end from a move.
 
+use starlings_runtime::internal::hosting::CxForHosting;
 use starlings_runtime::{Actor, BoxFuture, Cx, ExitReason};
 use tokio::sync::oneshot;
 

@@ -38,7 +38,9 @@ use serde::{Deserialize, Serialize};
 use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
 use starlings_replication::Services;
-use starlings_runtime::service::{CapturedTrace, Encoded, KeptStore, Need, Notice, RelayedCall};
+use starlings_runtime::internal::durable::KeptStore;
+use starlings_runtime::internal::hosting::{Encoded, Need, Notice, RelayedCall};
+use starlings_runtime::internal::services::{CapturedTrace, NodeForServices};
 use starlings_runtime::{
     AnyPid, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result, Timeout, actor,
 };

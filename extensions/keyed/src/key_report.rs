@@ -4,6 +4,7 @@
 //! to exit after its shard has left, and works while the program blocks its threads.
 
 use starlings_replication::{Cell, Reports, Rows};
+use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{AnyPid, Node};
 
 use crate::control::{KEY_REPORT, KeyAddress};

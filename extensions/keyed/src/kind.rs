@@ -4,7 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::service::{AddressSpace, Namespace, expected_type};
+use starlings_runtime::internal::hosting::{
+    AddressSpace, Namespace, NodeForHosting, RefForHosting, expected_type,
+};
 use starlings_runtime::{
     Addressable, CallError, Node, NodeId, PendingCall, Pid, Ref, Referent, Remote,
 };

@@ -15,7 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_runtime::service::{HostRequest, Location, Locator, Need, RelayedCall, Retry};
+use starlings_runtime::internal::hosting::{
+    HostRequest, Location, Locator, Need, RelayedCall, Retry, SpawnErrorForHosting,
+};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, CallError, Node, Pid, RefError};
 use tokio::time::{Instant, timeout};
 

@@ -45,8 +45,8 @@ use std::time::Duration;
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, Value};
 use starlings_replication::proto::Output;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Changes;
+use starlings_runtime::internal::hosting::Changes;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use candidates::Candidates;

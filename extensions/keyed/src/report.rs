@@ -2,7 +2,7 @@
 
 use starlings_registry::Key;
 use starlings_replication::{Cell, Reports, Rows};
-use starlings_runtime::service::INSPECTION_WAIT_MAX;
+use starlings_runtime::internal::services::INSPECTION_WAIT_MAX;
 use starlings_runtime::{AnyPid, Node, NodeId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};

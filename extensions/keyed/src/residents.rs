@@ -1,6 +1,7 @@
 //! The methods of a kind that start, stop and list its residents.
 
-use starlings_runtime::service::{Encoded, ReadBack, StoreError};
+use starlings_runtime::internal::hosting::Encoded;
+use starlings_runtime::internal::services::{NodeForServices, ReadBack, StoreError};
 use starlings_runtime::{Call, Pid, Remote, Spawnable};
 
 use crate::error::KeyedError;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use parking_lot::RwLock;
-use starlings_runtime::service::RouteChanges;
+use starlings_runtime::internal::hosting::RouteChanges;
 use starlings_runtime::{AnyPid, RefError};
 
 use crate::proto::{Mismatch, Route, Shape, Shard, shard_of};

@@ -7,8 +7,9 @@ use parking_lot::Mutex;
 use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Phase, Problem, Recipient};
+use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, Phase, Problem, Recipient};
 use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node, NodeId, NodeInstance, Reply};
 
 use crate::host::Leave;

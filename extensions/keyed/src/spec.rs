@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::{Encoded, HoldsKey, Hosted, SHUTDOWN_DEFAULT};
+use starlings_runtime::internal::hosting::{Encoded, HoldsKey, Hosted, NodeForHosting};
+use starlings_runtime::internal::services::{
+    ChildSpecForServices, NodeForServices, SHUTDOWN_DEFAULT,
+};
 use starlings_runtime::{
     AnyPid, BoxFuture, ChildSpec, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, SpawnError,
     Spawnable, spec,

@@ -5,7 +5,11 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-use starlings_runtime::service::{Address, CAST_WAIT_MAX, Need, OWNER_WAIT_MAX, OpenCall, Retry};
+use starlings_runtime::internal::hosting::{
+    Address, CAST_WAIT_MAX, CallForHosting, Need, NodeForHosting, OWNER_WAIT_MAX, Retry,
+    SpawnErrorForHosting,
+};
+use starlings_runtime::internal::services::OpenCall;
 use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote, SpawnError};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};

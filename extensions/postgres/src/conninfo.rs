@@ -7,7 +7,7 @@
 //! because programs rely on their failover.
 
 use percent_encoding::percent_decode_str;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_transport::text;
 
 const FORM: &str = "it must begin with `postgres://`, or have the form `host=… user=…`";

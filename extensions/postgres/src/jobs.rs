@@ -22,8 +22,8 @@ use starlings_jobs::store::{
     Step, Stepped, StoredJob, Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{TableError, Tx};
 use tokio::time::{Instant, sleep};

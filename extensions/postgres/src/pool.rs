@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::{RetryPolicy, outlasts};
+use starlings_runtime::internal::services::{RetryPolicy, outlasts};
 use starlings_tables::store::DatabaseError;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

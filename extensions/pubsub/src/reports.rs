@@ -2,7 +2,7 @@
 
 use starlings_replication::{Reports, Rows};
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use crate::hub::{Hub, Kind};
 use crate::{presence, starting, topic};

@@ -6,7 +6,7 @@ use std::task::{Context, Waker};
 use starlings_replication::proto::Machine;
 use starlings_replication::{Driver, Effects, Service, open_service};
 use starlings_runtime::Node;
-use starlings_runtime::service::{Lasting, Problem};
+use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem};
 
 /// A node's only driver of one type.
 struct Started<M: Machine, E: Effects<M>> {

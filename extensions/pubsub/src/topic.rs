@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::{Driver, Effects, home};
 use starlings_runtime::Node;
-use starlings_runtime::service::{Problem, ReadBack, StoreError, after_commit, holds_effects};
+use starlings_runtime::internal::durable::{after_commit, holds_effects};
+use starlings_runtime::internal::services::{NodeForServices, Problem, ReadBack, StoreError};
 
 use crate::hub::{Hub, Kind, RemoteEvent, RingKey, Value};
 use crate::proto::backlog::Source;

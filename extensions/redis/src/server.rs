@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_tables::store::DatabaseError;
 
 #[derive(Debug)]

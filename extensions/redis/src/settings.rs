@@ -5,7 +5,7 @@
 
 use parking_lot::Mutex;
 use redis::{Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo as _};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_transport::text;
 
 const FORM: &str = "it must have the form `redis://[user:password@]host[:port][/database]`";

@@ -8,7 +8,7 @@ mod rows;
 use std::sync::Arc;
 
 use redis::{FromRedisValue, ToRedisArgs};
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 use starlings_tables::store::{
     Acquired, Answer, Claim, ClaimId, DatabaseError, DurableFormat, HeldKey, Loaded, LockSpace,
     Renewal, Renewed, RowChange, RowPage, RowRange, RowTable, RowsSize, StateChange, StateKey,

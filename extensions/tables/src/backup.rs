@@ -22,7 +22,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::{NodeForServices, Platform};
 
 use crate::error::TableError;
 use crate::proto::{State, View};

@@ -7,6 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use starlings_replication::Services;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, NodeId};
 use tokio::time::{Instant, sleep};
 

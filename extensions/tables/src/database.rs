@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Node};
 use tokio::time::Instant;
 

@@ -115,8 +115,10 @@ mod wire;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::BoxedReply;
-use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireError};
+use starlings_runtime::generated::Target;
+use starlings_runtime::internal::durable::BoxedReply;
+use starlings_runtime::internal::hosting::CxForHosting;
+use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, WireError};
 
 pub use client::{DurableError, Idempotent};
 #[doc(hidden)]
@@ -130,7 +132,7 @@ pub use listing::{Outboxes, Undelivered};
 #[doc(hidden)]
 pub mod generated {
     pub use bytes::Bytes;
-    pub use starlings_runtime::returned::{PlainReply, Replied};
+    pub use starlings_runtime::generated::returned::{PlainReply, Replied};
 
     pub use super::idempotency::answer_queued_calls;
     pub use super::in_memory::Receipt;

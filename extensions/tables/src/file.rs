@@ -39,7 +39,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use redb::{Database, StorageBackend as _};
 use starlings_replication::disk::{self, Failure, Kept, Refusal};
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::{NodeForServices, Platform};
 use starlings_runtime::{Node, NodeId};
 
 use crate::error::TableError;

@@ -9,10 +9,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{
-    Form, KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
+use starlings_runtime::internal::durable::{
+    KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
 };
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::Form;
 use starlings_runtime::{AnyPid, BoxFuture, Node};
 
 use crate::error::TableError;

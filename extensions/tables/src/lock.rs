@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::FAR_FUTURE;
-use starlings_runtime::{Alarm, AnyPid, Escaped, Node};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{Alarm, FAR_FUTURE, NodeForServices};
+use starlings_runtime::{AnyPid, Escaped, Node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

@@ -65,7 +65,7 @@ pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
 pub(crate) use requests::{Content, REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
-use starlings_runtime::service::{outlasts, splitmix64};
+use starlings_runtime::internal::services::{outlasts, splitmix64};
 pub(crate) use state::NotCreated;
 pub(crate) use state::StandaloneWrite;
 pub use state::{GuestStatus, Setup, State, Status};

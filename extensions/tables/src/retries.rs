@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{Pauses, RetryPolicy, outlasts};
+use starlings_runtime::internal::services::{Pauses, RetryPolicy, outlasts};
 use tokio::time::{Instant, sleep};
 
 use crate::proto::{SILENCE_MAX, WAIT_MAX};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use starlings_replication::Driver;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Node, NodeId};
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;

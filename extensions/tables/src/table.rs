@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::ReadBack;
+use starlings_runtime::internal::services::ReadBack;
 
 use crate::error::TableError;
 use crate::proto::View;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use starlings_replication::Services;
-use starlings_runtime::{Incarnation, NodeInstance, NodeParts, Supervisor, SupervisorSpec};
+use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
+use starlings_runtime::{Incarnation, NodeInstance, Supervisor, SupervisorSpec};
 
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;

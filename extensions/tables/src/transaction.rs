@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::Form;
 
 use crate::error::{TableError, counted};
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, bytes_of, mismatched_prefix};

@@ -4,7 +4,7 @@ pub(crate) mod rewrite;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::{ReadBack, StoreError};
+use starlings_runtime::internal::services::{NodeForServices, ReadBack, StoreError};
 
 use crate::error::{TableError, counted};
 use crate::proto::keys::key_of;

@@ -20,7 +20,7 @@ use starlings::store::{
     StateWrite, Store, StoredState,
 };
 use starlings::tables::TableError;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::internal::simulator::{NodeForSimulator, WireForSimulator};
 use starlings_runtime::{Actor, ExitReason, Implements, Node, Pid, Ref, Referable, Referent};
 use tokio::sync::Notify;
 use tokio::time::timeout;

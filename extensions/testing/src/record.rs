@@ -5,8 +5,8 @@ use std::fmt::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::TaskOrigin;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::simulator::TaskOrigin;
 
 /// The first polls of a run that are kept, at 16 bytes each. Later ones only enter the digest.
 const POLLS_KEPT_MAX: usize = 4 << 20;

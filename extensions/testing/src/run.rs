@@ -6,7 +6,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::NumberedSenders;
+use starlings_runtime::internal::simulator::NumberedSenders;
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rand::RngExt as _;
-use starlings_runtime::service::{ScheduledTask, TaskOrigin};
+use starlings_runtime::internal::simulator::{ScheduledTask, TaskOrigin};
 use tokio::time::Instant;
 
 use crate::failure::{Event, panic_text};

@@ -13,8 +13,9 @@ use std::time::{Duration, SystemTime};
 use rand::RngExt as _;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use starlings::{Node, NodeId};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::TaskOrigin;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::internal::simulator::TaskOrigin;
 use starting::Startup;
 use tokio::task::JoinHandle;
 

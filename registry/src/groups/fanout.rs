@@ -13,7 +13,8 @@ use serde_bytes::{ByteBuf, Bytes};
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
-use starlings_runtime::service::{Check, Problem};
+use starlings_runtime::internal::names::{Check, NodeForNames};
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::{CastError, ChildSpec, MethodKey, Node, NodeInstance};
 
 use super::Groups;

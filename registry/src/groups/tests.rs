@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use starlings_replication::Service as _;
 use starlings_replication::proto::Output;
-use starlings_runtime::{ExitReason, Incarnation, Node, NodeInstance, NodeParts, actor};
+use starlings_runtime::internal::builder::NodeParts;
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::{ExitReason, Incarnation, Node, NodeInstance, actor};
 use tokio::sync::Notify;
 
 use super::{GroupLagged, Groups};

@@ -5,7 +5,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::Topic;
+use starlings_runtime::internal::names::{ExitReasonForNames, NodeForNames};
+use starlings_runtime::internal::services::{NodeForServices, Topic};
 use starlings_runtime::{AnyPid, BoxFuture, Escaped, ExitReason, Node, OnConflict};
 
 use super::NamesError;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::{Handoff, Recipient};
+use starlings_runtime::internal::hosting::{Handoff, NodeForHosting};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, Problem, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::Instant;
 

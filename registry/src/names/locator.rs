@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{Address, Location, Locator, Namespace, Need, RouteChanges};
+use starlings_runtime::internal::hosting::{
+    Address, Location, Locator, Namespace, Need, NodeForHosting, RouteChanges,
+};
+use starlings_runtime::internal::names::DeadLetterReasonForNames;
 use starlings_runtime::{Actor, BoxFuture, DeadLetterReason, Node, RefError};
 
 use super::standby::is_supervised;

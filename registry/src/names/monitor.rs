@@ -1,6 +1,7 @@
 //! Tells local actors when a cluster name changes its owner.
 
 use starlings_replication::Closed;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 
 use super::{Names, NamesError};

@@ -9,9 +9,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Turns;
-use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
+use starlings_runtime::internal::hosting::Turns;
+use starlings_runtime::internal::names::Candidacy;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::{AnyPid, Node, NodeInstance};
 
 use super::Names;
 use crate::DEFAULT_SCOPE;

@@ -2,10 +2,9 @@
 
 use std::future::pending;
 
-use starlings_runtime::service::OWNER_WAIT_MAX;
-use starlings_runtime::{
-    AnyPid, CallError, Incarnation, Node, NodeInstance, NodeParts, Pid, actor,
-};
+use starlings_runtime::internal::builder::NodeParts;
+use starlings_runtime::internal::hosting::OWNER_WAIT_MAX;
+use starlings_runtime::{AnyPid, CallError, Incarnation, Node, NodeInstance, Pid, actor};
 use tokio::time::Instant;
 
 use super::conflict::{Loss, NameConflict, Policy, RESOLVE_MAX};

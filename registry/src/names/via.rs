@@ -3,7 +3,9 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use starlings_runtime::service::{Address, Need, OWNER_WAIT_MAX, OpenCall, Retry};
+use starlings_runtime::internal::hosting::{Address, CallForHosting, Need, OWNER_WAIT_MAX, Retry};
+use starlings_runtime::internal::names::CallForNames;
+use starlings_runtime::internal::services::{OpenCall, PidForServices};
 use starlings_runtime::{Actor, AnyPid, Call, CallError, CastError, Pid};
 use tokio::time::{Instant, timeout_at};
 

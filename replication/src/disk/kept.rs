@@ -11,7 +11,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
-use starlings_runtime::service::{Platform, SimulatedFile};
+use starlings_runtime::internal::services::Platform;
+use starlings_runtime::internal::simulator::SimulatedFile;
 
 use super::pages::Pages;
 use super::simulated::Backend;

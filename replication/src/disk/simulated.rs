@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use redb::{BackendError, StorageBackend};
-use starlings_runtime::service::SimulatedFile;
+use starlings_runtime::internal::simulator::SimulatedFile;
 
 /// This backend needs no range locks, since the simulator locks the whole file.
 #[derive(Debug)]

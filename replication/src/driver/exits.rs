@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::{Driver, Effects, Service as _};
 use crate::proto::{Input, Machine};

@@ -1,6 +1,8 @@
 use std::sync::mpsc::channel;
 
-use starlings_runtime::{Incarnation, NodeInstance, NodeParts};
+use starlings_runtime::internal::builder::NodeParts;
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::{Incarnation, NodeInstance};
 use tokio::runtime::Builder;
 
 use super::*;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::facts::{Changed, Facts, TooManyFacts};

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::window::Window;
 

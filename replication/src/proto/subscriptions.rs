@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::RECHECK_INTERVAL;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RECHECK_INTERVAL;
 
 /// The maximum number of subscriptions to one service on one node; further ones are refused. 64 Ki allows one for each of
 /// many actors, and still exposes a leak.

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
-use starlings_runtime::service::Follower;
-use starlings_runtime::{Incarnation, NodeParts};
+use starlings_runtime::Incarnation;
+use starlings_runtime::internal::builder::NodeParts;
+use starlings_runtime::internal::services::{Follower, NodeForServices};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, timeout};
 

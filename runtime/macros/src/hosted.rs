@@ -32,7 +32,7 @@ pub(crate) fn hosted(options: TokenStream, item: TokenStream) -> Result<TokenStr
         #[allow(clippy::too_many_arguments, reason = "one for each field of a variant")]
         impl #ident {
             async fn init(
-                arguments: #rt::interop::generated::Arguments<#actor>,
+                arguments: #rt::generated::interop::Arguments<#actor>,
                 __starlings_cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<Self> {
                 #rt::interop::Guest::start(::core::option::Option::None, #actor {}, arguments, __starlings_cx).await.map(Self)
@@ -82,7 +82,7 @@ fn checks(host: &Host) -> TokenStream {
     quote! {
         #[allow(unused_imports, reason = "there may be no field to check")]
         const _: () = {
-            use #rt::interop::generated::{self, Plain as _};
+            use #rt::generated::interop::{self as generated, Plain as _};
             #checks
         };
     }
@@ -122,7 +122,7 @@ fn method(host: &Host, variant: &Variant) -> TokenStream {
     for Field { name, role, .. } in &variant.fields {
         match role {
             Role::Value(ty) if is_named_reply(ty) => {
-                parameters.push(quote!(#name: #rt::interop::generated::Same<#ty>));
+                parameters.push(quote!(#name: #rt::generated::interop::Same<#ty>));
             }
             Role::Value(ty) => parameters.push(quote!(#name: #ty)),
             Role::Address(ty) => {

@@ -23,9 +23,8 @@ pub enum Changes {
 
 impl AnyPid {
     /// Returns `None` unless this is a running local actor whose handlers the macro has seen.
-    #[doc(hidden)]
     #[must_use]
-    pub fn changes(&self) -> Option<Changes> {
+    pub(crate) fn changes(&self) -> Option<Changes> {
         let record = self.home().owner()?.cell_of(self)?.into_record()?;
         if !record.actor_type().reports_changes {
             return None;
@@ -34,18 +33,14 @@ impl AnyPid {
     }
 }
 
-impl<A: Actor> Cx<A> {
-    /// Called before a handler of a cast or a call that takes `&mut self`.
-    #[doc(hidden)]
-    #[inline]
-    pub fn note_changing_message(&self) {
-        self.activity().note_changing_message();
-    }
+/// Called before a handler of a cast or a call that takes `&mut cx`.
+#[inline]
+pub fn note_changing_message<A: Actor>(cx: &Cx<A>) {
+    cx.activity().note_changing_message();
+}
 
-    /// Called before any other handler that takes `&mut self`.
-    #[doc(hidden)]
-    #[inline]
-    pub fn note_own_change(&self) {
-        self.activity().note_own_change();
-    }
+/// Called before any other handler that takes `&mut cx`.
+#[inline]
+pub fn note_own_change<A: Actor>(cx: &Cx<A>) {
+    cx.activity().note_own_change();
 }

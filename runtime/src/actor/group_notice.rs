@@ -51,8 +51,7 @@ impl Core {
 
 impl Node {
     /// Records that a local actor joins a process group, so that the registry is told when it takes no more messages.
-    #[doc(hidden)]
-    pub fn note_group_member(&self, pid: &AnyPid) {
+    pub(crate) fn note_group_member(&self, pid: &AnyPid) {
         let Some(cell) = self.cell_of(pid) else { return };
         let core = cell.core();
         let is_first_join = !core.has_joined_group();

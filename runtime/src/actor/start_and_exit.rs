@@ -209,9 +209,8 @@ pub struct QueuedStart(Arc<dyn AnyCell>);
 impl Node {
     /// Records that a local actor is waiting in a queue that makes progress. If the actor is starting, it gets at least
     /// its whole timeout after the result is dropped. A burst of starts therefore takes longer instead of failing.
-    #[doc(hidden)]
     #[must_use]
-    pub fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart> {
+    pub(crate) fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart> {
         let cell = self.cell_of(pid)?;
         cell.core().set_start_wait(StartWait::Queued);
         Some(QueuedStart(cell))

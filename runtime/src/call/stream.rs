@@ -15,7 +15,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-pub use items::{Items, OpenStream, SendItemError};
+pub use items::{Items, OpenStream, SendItemError, open_stream};
 use parking_lot::Mutex;
 use pull::{Export, Puller, TakeItem};
 use serde::{Deserialize, Serialize};
@@ -120,24 +120,28 @@ impl<T: Send + 'static> ItemStream<T> {
         }
     }
 
-    /// Encodes the reply to a streaming call from another node. The macro's code calls this.
-    #[doc(hidden)]
-    pub fn export(&self, out: &mut Envelope) -> Result<(), WireError> {
-        if let Rest::Exported(export) = &self.rest {
-            return export.encode(out);
-        }
-        Err(out.refuse(Refused::new("only a `#[call(stream)]` method can stream to another node")))
-    }
-
-    /// Decodes what [`ItemStream::export`] has encoded.
-    #[doc(hidden)]
-    pub fn import(bytes: &[u8], take_item: TakeItem<T>) -> Result<Self, WireError> {
-        Ok(Self::of(Rest::Remote(Puller::decode(bytes, take_item)?)))
-    }
-
     const fn of(rest: Rest<T>) -> Self {
         Self { received: VecDeque::new(), rest, open_call: None }
     }
+}
+
+/// Encodes the reply to a streaming call from another node. The macro's code calls this.
+pub fn export_stream<T: Send + 'static>(
+    stream: &ItemStream<T>,
+    out: &mut Envelope,
+) -> Result<(), WireError> {
+    if let Rest::Exported(export) = &stream.rest {
+        return export.encode(out);
+    }
+    Err(out.refuse(Refused::new("only a `#[call(stream)]` method can stream to another node")))
+}
+
+/// Decodes what [`export_stream`] has encoded.
+pub fn import_stream<T: Send + 'static>(
+    bytes: &[u8],
+    take_item: TakeItem<T>,
+) -> Result<ItemStream<T>, WireError> {
+    Ok(ItemStream::of(Rest::Remote(Puller::decode(bytes, take_item)?)))
 }
 
 impl<T> FromIterator<T> for ItemStream<T> {

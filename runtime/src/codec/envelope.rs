@@ -75,26 +75,23 @@ impl Envelope {
     }
 
     /// Whether this is a cast of the program, which counts towards
-    /// [`Outlet::unconfirmed_casts`](crate::Outlet::unconfirmed_casts).
-    #[doc(hidden)]
+    /// [`Outlet::unconfirmed_casts`](crate::remote::carrier::Outlet::unconfirmed_casts).
     #[must_use]
     #[inline]
-    pub const fn is_cast(&self) -> bool {
+    pub(crate) const fn is_cast(&self) -> bool {
         self.is_cast
     }
 
     /// Marks this as a cast of the program, until it is cleared.
-    #[doc(hidden)]
     #[inline]
-    pub const fn set_cast(&mut self, is_cast: bool) {
+    pub(crate) const fn set_cast(&mut self, is_cast: bool) {
         self.is_cast = is_cast;
     }
 
-    /// Whether this can wait for a busy lane: see [`OutletError::Busy`](crate::OutletError::Busy).
-    #[doc(hidden)]
+    /// Whether this can wait for a busy lane: see [`OutletError::Busy`](crate::remote::carrier::OutletError::Busy).
     #[must_use]
     #[inline]
-    pub const fn is_request(&self) -> bool {
+    pub(crate) const fn is_request(&self) -> bool {
         self.is_request
     }
 
@@ -103,33 +100,29 @@ impl Envelope {
         self.is_request = is_request;
     }
 
-    /// Whether a shutdown waits for its delivery: see [`Outlet::backlog`](crate::Outlet::backlog).
-    #[doc(hidden)]
+    /// Whether a shutdown waits for its delivery: see [`Outlet::backlog`](crate::remote::carrier::Outlet::backlog).
     #[must_use]
     #[inline]
-    pub const fn is_owed(&self) -> bool {
+    pub(crate) const fn is_owed(&self) -> bool {
         self.is_owed
     }
 
     /// Marks this as owed, until it is cleared.
-    #[doc(hidden)]
     #[inline]
-    pub const fn set_owed(&mut self, is_owed: bool) {
+    pub(crate) const fn set_owed(&mut self, is_owed: bool) {
         self.is_owed = is_owed;
     }
 
     /// Whether this is replication traffic that its sender repeats if it is refused. It must not take the room of casts.
-    #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub const fn is_background(&self) -> bool {
+    pub(crate) const fn is_background(&self) -> bool {
         self.is_background
     }
 
     /// Marks this as replication traffic, until it is cleared.
-    #[doc(hidden)]
     #[inline]
-    pub const fn set_background(&mut self, is_background: bool) {
+    pub(crate) const fn set_background(&mut self, is_background: bool) {
         self.is_background = is_background;
     }
 

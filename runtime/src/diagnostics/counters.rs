@@ -100,8 +100,7 @@ impl Counters {
     }
 
     /// Registers the counter in which the transport counts refused connections. Only the first call has an effect.
-    #[doc(hidden)]
-    pub fn set_refused_connections(&self, count: Arc<AtomicU64>) {
+    pub(crate) fn set_refused_connections(&self, count: Arc<AtomicU64>) {
         let _ = self.refused_connections.set(count);
     }
 

@@ -199,9 +199,8 @@ impl Journal {
 
 impl Node {
     /// The journal of recent events on this node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn journal(&self) -> &Journal {
+    pub(crate) fn journal(&self) -> &Journal {
         &self.0.journal
     }
 }

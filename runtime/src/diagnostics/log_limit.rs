@@ -77,9 +77,8 @@ impl LogLimit {
 
 impl Node {
     /// Like [`LogLimit::admit`], with the limit of this node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn admit_log_line(
+    pub(crate) fn admit_log_line(
         &self,
         rate: LogRate,
         topic: &'static str,

@@ -153,7 +153,7 @@ impl<'a> Problem<'a> {
     }
 }
 
-/// Logs a message at the level `error`, and reports it as a [`Problem`](crate::service::Problem). The library logs
+/// Logs a message at the level `error`, and reports it as a [`Problem`](crate::diagnostics::problems::Problem). The library logs
 /// errors in no other way.
 ///
 /// The arguments are the node, the problem, the message, and the fields of the log line. A condition that is reported
@@ -165,7 +165,10 @@ macro_rules! report_error {
         if $is_logged {
             ::tracing::error!($($fields)+, $message);
         }
-        $node.report_problem($problem.described($message));
+        <$crate::Node as $crate::internal::services::NodeForServices>::report_problem(
+            &$node,
+            $problem.described($message),
+        );
     }};
     ($node:expr, $problem:expr, $message:literal, $($fields:tt)+) => {
         $crate::report_error!($node, $problem, is_logged: true, $message, $($fields)+)
@@ -174,9 +177,8 @@ macro_rules! report_error {
 
 impl Node {
     /// Counts a problem, and writes an event unless one was recently written for the same kind and subject.
-    #[doc(hidden)]
     #[cold]
-    pub fn report_problem(&self, problem: Problem<'_>) {
+    pub(crate) fn report_problem(&self, problem: Problem<'_>) {
         if problem.count == 0 {
             return;
         }
@@ -192,9 +194,8 @@ impl Node {
     }
 
     /// Returns the problems that were reported since the node started.
-    #[doc(hidden)]
     #[must_use]
-    pub fn problems(&self) -> Vec<ProblemSummary> {
+    pub(crate) fn problems(&self) -> Vec<ProblemSummary> {
         let all = self.0.problems.0.lock();
         let subjects = all.values().flatten();
         let copies: Vec<_> = subjects.map(|it| (it.summary.clone(), it.lasting.clone())).collect();

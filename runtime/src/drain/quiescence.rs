@@ -50,8 +50,7 @@ impl Scope {
 
 impl Node {
     /// Tells a drain that the running actor has sent or taken work that passes through no mailbox, so that more may follow.
-    #[doc(hidden)]
-    pub fn note_more_work(&self) {
+    pub(crate) fn note_more_work(&self) {
         self.report_for_running_actor(Incoming::Work);
     }
 

@@ -21,17 +21,15 @@ pub enum FinalExit {
 
 impl Node {
     /// Tells the runtime which exit of a local actor is its last.
-    #[doc(hidden)]
-    pub fn set_final_exit(&self, pid: &AnyPid, final_exit: FinalExit) {
+    pub(crate) fn set_final_exit(&self, pid: &AnyPid, final_exit: FinalExit) {
         if let Some(record) = self.cell_of(pid).and_then(AnyCell::into_record) {
             record.mailbox().set_final_exit(final_exit);
         }
     }
 
     /// Whether a local actor is exiting, and no instance will follow it.
-    #[doc(hidden)]
     #[must_use]
-    pub fn ends_for_good(&self, pid: &AnyPid) -> bool {
+    pub(crate) fn ends_for_good(&self, pid: &AnyPid) -> bool {
         let record = self.cell_of(pid).and_then(AnyCell::into_record);
         record.is_some_and(|record| record.mailbox().ends_for_good())
     }

@@ -43,8 +43,7 @@ pub struct Hosted {
 
 impl Node {
     /// Creates the instance, whose `init` runs in its own task. Returns `None` if the start has already failed.
-    #[doc(hidden)]
-    pub fn start_hosted<A: Actor>(
+    pub(crate) fn start_hosted<A: Actor>(
         &self,
         args: impl FnOnce() -> A::Args,
         Hosted { handoff, start_timeout, on_start }: Hosted,
@@ -65,8 +64,7 @@ impl Node {
     }
 
     /// Kills a local instance, and moves the casts in its mailbox to its [`Handoff`] before returning.
-    #[doc(hidden)]
-    pub fn kill_hosted(&self, pid: &AnyPid) {
+    pub(crate) fn kill_hosted(&self, pid: &AnyPid) {
         if let Some(cell) = self.cell_of(pid) {
             cell.close_mailbox();
             cell.core().kill(ExitReason::Killed);
@@ -75,16 +73,14 @@ impl Node {
 
     /// Makes a local instance exit when it has handled its mailbox and sent the replies that it owes. It stops accepting
     /// messages, unless it [settles](Handoff::is_settling). `terminate_time` is how long its `terminate` may take.
-    #[doc(hidden)]
-    pub fn drain_hosted(&self, pid: &AnyPid, terminate_time: Duration) {
+    pub(crate) fn drain_hosted(&self, pid: &AnyPid, terminate_time: Duration) {
         if let Some(cell) = self.cell_of(pid) {
             cell.hand_over(terminate_time);
         }
     }
 
     /// Makes an instance that is being drained accept no more messages, and exit after its current one.
-    #[doc(hidden)]
-    pub fn stop_hosted(&self, pid: &AnyPid) {
+    pub(crate) fn stop_hosted(&self, pid: &AnyPid) {
         if let Some(cell) = self.cell_of(pid)
             && let Some(handoff) = cell.core().handoff()
         {
@@ -99,9 +95,8 @@ impl Node {
 
     /// If the calling actor is in `terminate` and has a time limit, returns how long it may wait for another actor to start.
     /// That actor may be waiting for its own predecessor, whose `terminate` waits for the caller's successor.
-    #[doc(hidden)]
     #[must_use]
-    pub fn start_wait_max(&self) -> Option<Duration> {
+    pub(crate) fn start_wait_max(&self) -> Option<Duration> {
         self.cell(current_actor()?)?.core().handoff()?.start_wait_max()
     }
 }

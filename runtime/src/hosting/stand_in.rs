@@ -24,8 +24,7 @@ impl Node {
     /// until `receive` has returned. An error of `receive` is the exit reason.
     ///
     /// `receive` is dropped when the actor exits, which it does immediately on a node that is shutting down.
-    #[doc(hidden)]
-    pub fn spawn_stand_in<A: Actor>(
+    pub(crate) fn spawn_stand_in<A: Actor>(
         &self,
         receive: impl FnMut(A::Message) -> Result<()> + Send + 'static,
     ) -> Pid<A> {
@@ -55,9 +54,8 @@ impl Node {
 
 impl<A: Actor> Wire<A> {
     /// Returns the name of the method that `message` is for.
-    #[doc(hidden)]
     #[must_use]
-    pub fn method_name(&self, message: &A::Message) -> Option<&'static str> {
+    pub(crate) fn method_name(&self, message: &A::Message) -> Option<&'static str> {
         (self.remote.methods)()
             .get((self.method)(message))
             .map(|method| method.name)

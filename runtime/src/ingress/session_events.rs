@@ -17,13 +17,12 @@ impl SessionIngress {
     }
 
     /// Reports that the outlet accepts envelopes again, after it refused some with
-    /// [`OutletError::Idle`](crate::OutletError::Idle). The buffered envelopes have been sent when this returns.
+    /// [`OutletError::Idle`](crate::remote::carrier::OutletError::Idle). The buffered envelopes have been sent when this returns.
     pub fn resumed(&self) {
         self.peer.resumed();
     }
 
-    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::OutletError::Busy).
-    #[doc(hidden)]
+    /// Sends the requests that wait for a lane, which has room again after [`OutletError::Busy`](crate::remote::carrier::OutletError::Busy).
     pub fn fill(&self, lane: u8) {
         self.peer.fill_lane(lane);
 

@@ -5,7 +5,7 @@
 
 pub use super::table::Implementation;
 use super::{Implements, Referent};
-use crate::actor::context::Cx;
+use crate::actor::context::{Cx, before_answer};
 use crate::actor::{Actor, Outcome, Result};
 use crate::call::reply::{Encode, Reply};
 use crate::call::stream::ItemStream;
@@ -101,7 +101,7 @@ pub trait Answers: Actor {
     ) {
         let value = handler(self, cx);
         if const { Self::OVERFLOW.evicts() } {
-            cx.before_answer();
+            before_answer(cx);
         }
         reply.send(value);
     }

@@ -23,7 +23,6 @@ impl Alarm {
     }
 
     /// Like [`Alarm::set`], but `ring` runs on the given platform.
-    #[doc(hidden)]
     pub fn set_on_platform(
         &self,
         platform: &Platform,

@@ -35,8 +35,7 @@ pub trait Follower: Send + Sync {
 impl Node {
     /// Subscribes a service to session events and to the exits of remote actors, for as long as the node runs. The
     /// service first gets an `Up` for each current session.
-    #[doc(hidden)]
-    pub fn follow(&self, follower: Arc<dyn Follower>) {
+    pub(crate) fn follow(&self, follower: Arc<dyn Follower>) {
         Arc::make_mut(&mut *self.followers().write()).push(Arc::clone(&follower));
         for up in self.sessions() {
             follower.on_node(&up);
@@ -53,15 +52,13 @@ impl Node {
 
     /// Calls `act` when a local actor exits, before anything else is notified. If the actor does not exist, `act` is
     /// called immediately.
-    #[doc(hidden)]
-    pub fn at_end(&self, pid: &AnyPid, act: impl FnOnce() + Send + 'static) {
+    pub(crate) fn at_end(&self, pid: &AnyPid, act: impl FnOnce() + Send + 'static) {
         self.at_end_unless(pid, || false, act);
     }
 
     /// Like [`Node::at_end`], but `act` may be dropped once `is_obsolete` returns `true`, so that a long-lived actor
     /// does not collect callbacks without limit. Both `is_obsolete` and that drop run under the actor's lock.
-    #[doc(hidden)]
-    pub fn at_end_unless(
+    pub(crate) fn at_end_unless(
         &self,
         pid: &AnyPid,
         is_obsolete: impl Fn() -> bool + Send + 'static,
@@ -75,8 +72,7 @@ impl Node {
 
     /// Intercepts the first request to stop or drain a local actor: `act` is called instead, and must repeat the
     /// request. Kills and the exit of the actor's parent are not intercepted.
-    #[doc(hidden)]
-    pub fn at_stop(&self, pid: &AnyPid, act: impl FnOnce(&ExitReason) + Send + 'static) {
+    pub(crate) fn at_stop(&self, pid: &AnyPid, act: impl FnOnce(&ExitReason) + Send + 'static) {
         if let Some(cell) = self.cell_of(pid) {
             cell.core().at_stop(Box::new(act));
         }
@@ -88,9 +84,8 @@ impl Node {
     }
 
     /// Whether the services have received the shared state of all connected nodes.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_informed(&self) -> bool {
+    pub(crate) fn is_informed(&self) -> bool {
         !self.nodes().iter().any(|node| self.awaits_state_of(node))
     }
 

@@ -168,8 +168,7 @@ impl Node {
     }
 
     /// Visits each actor of this node, in no particular order. No lock is held while `visit` runs.
-    #[doc(hidden)]
-    pub fn each_actor(&self, mut visit: impl FnMut(Seen<'_>)) {
+    pub(crate) fn each_actor(&self, mut visit: impl FnMut(Seen<'_>)) {
         self.record_noted_waits();
         let mut actors = Vec::new();
         self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
@@ -179,8 +178,11 @@ impl Node {
     }
 
     /// Visits one actor of this node, if it exists.
-    #[doc(hidden)]
-    pub fn visit_actor<T>(&self, serial: u64, visit: impl FnOnce(Seen<'_>) -> T) -> Option<T> {
+    pub(crate) fn visit_actor<T>(
+        &self,
+        serial: u64,
+        visit: impl FnOnce(Seen<'_>) -> T,
+    ) -> Option<T> {
         self.record_noted_waits();
         self.cell(serial).filter(|cell| cell.is_actor()).map(|cell| visit(self.see(&cell)))
     }
@@ -203,9 +205,8 @@ impl Node {
     }
 
     /// The number of receivers on a connected node that have paused this node's senders.
-    #[doc(hidden)]
     #[must_use]
-    pub fn paused_on(&self, peer: &NodeId) -> usize {
+    pub(crate) fn paused_on(&self, peer: &NodeId) -> usize {
         self.connected_peer(peer).map_or(0, |peer| peer.pauses.len())
     }
 
@@ -232,7 +233,6 @@ impl Node {
     }
 
     /// The number of timers that are set on this node: by actors, by delayed casts, and by waiting calls.
-    #[doc(hidden)]
     #[must_use]
     pub fn timers_count(&self) -> usize {
         self.timers().len()
@@ -241,8 +241,7 @@ impl Node {
     /// The number of answers to calls, spawns and remote function calls that this node is awaiting from other nodes.
     #[must_use]
     #[expect(clippy::disallowed_methods, reason = "a view of all peers; their order is no matter")]
-    #[doc(hidden)]
-    pub fn answers_awaited(&self) -> usize {
+    pub(crate) fn answers_awaited(&self) -> usize {
         self.0.peers.iter().map(|peer| peer.awaited()).sum()
     }
 
@@ -262,9 +261,8 @@ impl Node {
     }
 
     /// The actors that own children, and have no supervisor on this node: the roots of its other trees.
-    #[doc(hidden)]
     #[must_use]
-    pub fn unsupervised_owners(&self) -> Vec<AnyPid> {
+    pub(crate) fn unsupervised_owners(&self) -> Vec<AnyPid> {
         let mut owners = self.cells(|cell| {
             let core = cell.core();
             !(core.is_supervised() && core.parent().is_some_and(AnyPid::is_local))
@@ -274,9 +272,8 @@ impl Node {
     }
 
     /// Returns the supervisor of the children that a local actor owns.
-    #[doc(hidden)]
     #[must_use]
-    pub fn supervisor_owned_by(&self, owner: &AnyPid) -> Option<AnyPid> {
+    pub(crate) fn supervisor_owned_by(&self, owner: &AnyPid) -> Option<AnyPid> {
         let supervisor = self.supervisor_of_unit(self.cell_of(owner)?.core())?;
         Some(supervisor.core().pid().clone())
     }

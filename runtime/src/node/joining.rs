@@ -22,8 +22,7 @@ pub const DELAY_NOTICE_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Node {
     /// Records whether spawns from other nodes must wait for the first data of this node's peers.
-    #[doc(hidden)]
-    pub fn set_joining(&self, is_joining: bool) {
+    pub(crate) fn set_joining(&self, is_joining: bool) {
         self.0.is_joining.store(is_joining, SeqCst);
         self.state_waiters().wake();
     }
@@ -33,15 +32,13 @@ impl Node {
     }
 
     /// Whether the node meets its peers in real time, even if the program has paused tokio's clock.
-    #[doc(hidden)]
     #[must_use]
-    pub fn joins_in_real_time(&self) -> bool {
+    pub(crate) fn joins_in_real_time(&self) -> bool {
         self.carrier().is_some_and(|carrier| carrier.has_own_threads())
     }
 
     /// Renews the timeouts of the starts on this node. A wait for the data of peers calls this at each [`DELAY_NOTICE_INTERVAL`].
-    #[doc(hidden)]
-    pub fn delay_starts(&self) {
+    pub(crate) fn delay_starts(&self) {
         // Many waits share one notice.
         if self.has_delayed_starts(DELAY_NOTICE_INTERVAL / 2) {
             return;

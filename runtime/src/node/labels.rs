@@ -123,9 +123,8 @@ impl Node {
     }
 
     /// The labels of this node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn own_labels(&self) -> &Labels {
+    pub(crate) fn own_labels(&self) -> &Labels {
         &self.0.labels
     }
 
@@ -146,9 +145,8 @@ impl Node {
 
 impl AnyPid {
     /// Whether the actor's node is known to have the same label `zone` as the local node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_in_own_zone(&self) -> bool {
+    pub(crate) fn is_in_own_zone(&self) -> bool {
         self.home().is_in_own_zone.load(Ordering::Relaxed)
     }
 }

@@ -20,8 +20,7 @@ pub(super) const PEERS_PRUNE_MIN: usize = 1024;
 impl Node {
     /// Sets the node's transport. Returns `false` if it already has one. The node drops the transport after its
     /// shutdown.
-    #[doc(hidden)]
-    pub fn set_carrier(&self, carrier: Arc<dyn Carrier>) -> bool {
+    pub(crate) fn set_carrier(&self, carrier: Arc<dyn Carrier>) -> bool {
         let mut slot = self.0.carrier.write();
         let is_free = slot.is_none();
         if is_free {
@@ -81,8 +80,7 @@ impl Node {
     /// Returns the value of type `T` that a service stores with the node. If there is none, `make` creates it, and may
     /// itself ask for other extensions. If several tasks create it at once, all get the first value, and the others are
     /// dropped.
-    #[doc(hidden)]
-    pub fn extension<T: Any + Send + Sync>(&self, make: impl FnOnce() -> T) -> Arc<T> {
+    pub(crate) fn extension<T: Any + Send + Sync>(&self, make: impl FnOnce() -> T) -> Arc<T> {
         let extensions = &self.0.extensions;
         let key = TypeId::of::<T>();
         let found = extensions.get(&key).map(|found| Arc::clone(&found));
@@ -99,17 +97,15 @@ impl Node {
     }
 
     /// Returns the value of type `T`, if [`Node::extension`] has created one.
-    #[doc(hidden)]
     #[must_use]
-    pub fn find_extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+    pub(crate) fn find_extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         let found = Arc::clone(&*self.0.extensions.get(&TypeId::of::<T>())?);
         found.downcast().ok()
     }
 
     /// Whether the node can have sessions with other nodes.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_transport(&self) -> bool {
+    pub(crate) fn has_transport(&self) -> bool {
         self.carrier().is_some()
     }
 

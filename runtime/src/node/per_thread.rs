@@ -153,8 +153,7 @@ impl Node {
 
     /// Like [`Node::extension`], but returns a value that few other threads share, if any. A service keeps in it what it has
     /// looked up in its shared state. `make` runs under a lock, and must not use the node.
-    #[doc(hidden)]
-    pub fn thread_extension<T: Any + Send + Sync>(&self, make: fn() -> T) -> Arc<T> {
+    pub(crate) fn thread_extension<T: Any + Send + Sync>(&self, make: fn() -> T) -> Arc<T> {
         let mut extensions = self.0.handles.here().extensions.lock();
         let found = extensions.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(make()));
         match Arc::clone(found).downcast() {

@@ -64,8 +64,7 @@ impl Node {
     }
 
     /// Checks that the node provides what its spawnable types and its functions need.
-    #[doc(hidden)]
-    pub fn check_provided(&self) -> Result<(), NotProvided> {
+    pub(crate) fn check_provided(&self) -> Result<(), NotProvided> {
         self.0.types.check_provided(self)
     }
 }

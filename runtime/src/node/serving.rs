@@ -34,9 +34,8 @@ impl Node {
     }
 
     /// Whether this node was built as starting, and has not begun to serve.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.own_peer().lifecycle.is_starting()
     }
 
@@ -58,9 +57,8 @@ impl Node {
 
 impl AnyPid {
     /// Whether the actor's node is known to be starting.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_on_starting_node(&self) -> bool {
+    pub(crate) fn is_on_starting_node(&self) -> bool {
         self.home().lifecycle.is_starting()
     }
 }

@@ -50,10 +50,9 @@ pub struct Waiters {
 
 impl Node {
     /// The tasks that wait for a condition on this node's state.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
-    pub fn state_waiters(&self) -> &Waiters {
+    pub(crate) fn state_waiters(&self) -> &Waiters {
         &self.0.waiters
     }
 }

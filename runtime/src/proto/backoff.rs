@@ -5,9 +5,9 @@ use std::time::Duration;
 /// Returns `initial` after it has been doubled `doublings` times, but at most `max`. From 32 doublings on, it returns
 /// `max`.
 ///
-/// [`RetryPolicy`](crate::service::RetryPolicy) names the usual bounds, and [`Backoff`](crate::Backoff) adds jitter.
+/// [`RetryPolicy`](crate::proto::retry::RetryPolicy) names the usual bounds, and [`Backoff`](crate::Backoff) adds jitter.
 #[must_use]
-pub fn backoff_delay(initial: Duration, doublings: u32, max: Duration) -> Duration {
+pub(crate) fn backoff_delay(initial: Duration, doublings: u32, max: Duration) -> Duration {
     1_u32.checked_shl(doublings).map_or(max, |factor| initial.saturating_mul(factor).min(max))
 }
 

@@ -26,7 +26,7 @@ pub const STORAGE_ERROR_PAUSE: Duration = Duration::from_secs(1);
 pub const START_PAUSE: Duration = Duration::from_secs(1);
 
 /// The shortest time between two warnings or events about one problem, so that a burst cannot crowd out all others.
-pub const WARNING_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const WARNING_PAUSE: Duration = Duration::from_secs(10);
 
 /// Exponential backoff without jitter: the pause doubles with each retry, from `first` up to `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

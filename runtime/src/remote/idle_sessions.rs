@@ -42,8 +42,7 @@ impl Node {
     ///
     /// `needs` is called periodically. It must not block, but may send messages. It is retained for as long as the node
     /// runs.
-    #[doc(hidden)]
-    pub fn hold_while(&self, needs: impl Fn(&NodeInstance) -> bool + Send + Sync + 'static) {
+    pub(crate) fn hold_while(&self, needs: impl Fn(&NodeInstance) -> bool + Send + Sync + 'static) {
         self.needs().services.lock().push(Arc::new(needs));
     }
 }

@@ -24,8 +24,7 @@ pub trait Invoker<A: Actor> {
 
 impl Node {
     /// Runs `decode`, and binds the pids that it reads to this node. Any [`Origin`] that it reads decodes to `from`.
-    #[doc(hidden)]
-    pub fn binding<T>(&self, from: &Origin, decode: impl FnOnce() -> T) -> T {
+    pub(crate) fn binding<T>(&self, from: &Origin, decode: impl FnOnce() -> T) -> T {
         let from = self.peer(from.instance().unwrap_or_else(|| self.instance()));
         decode_from(Source { node: self, from: &from }, decode)
     }

@@ -62,8 +62,11 @@ impl On {
     ///
     /// # Errors
     /// The same as [`On::cast_named`].
-    #[doc(hidden)]
-    pub fn relay_named<A: Remote>(&self, name: &str, message: A::Message) -> Result<(), CastError> {
+    pub(crate) fn relay_named<A: Remote>(
+        &self,
+        name: &str,
+        message: A::Message,
+    ) -> Result<(), CastError> {
         lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Relay)
     }
 
@@ -88,8 +91,7 @@ impl On {
     ///
     /// # Errors
     /// The same as [`On::cast_named`].
-    #[doc(hidden)]
-    pub fn cast_named_with_own_flow_control<A: Remote>(
+    pub(crate) fn cast_named_with_own_flow_control<A: Remote>(
         &self,
         name: &str,
         message: A::Message,

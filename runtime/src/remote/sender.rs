@@ -87,8 +87,7 @@ impl LaneKey {
     pub(crate) const RETURNS: Self = Self(NO_ACTOR | 1);
 
     /// One of the keys of the service lane.
-    #[doc(hidden)]
-    pub const SERVICES: Self = Self(FOR_SERVICES);
+    pub(crate) const SERVICES: Self = Self(FOR_SERVICES);
 
     /// The key of a local actor, whether or not it is alive.
     pub(crate) const fn of_actor(serial: u64) -> Self {

@@ -86,7 +86,6 @@ impl Address {
     }
 
     /// Waits until the casts that this node has queued for the address have left.
-    #[doc(hidden)]
     pub async fn until_casts_have_left(&self) {
         let routers = &self.space().routers.by_key;
         let router = routers.get(&self.key).map(|router| Arc::clone(&router));

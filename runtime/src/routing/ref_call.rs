@@ -87,15 +87,13 @@ impl<A: Actor, R> RefCall<A, R> {
     }
 
     /// Makes metrics and reports name the method with this index, whose message this call carries.
-    #[doc(hidden)]
-    pub fn counted_as(mut self, method: usize) -> Self {
+    pub(crate) fn counted_as(mut self, method: usize) -> Self {
         self.counted_as = u16::try_from(method).ok();
         self
     }
 
     /// Returns the callee, the message and the timeout.
-    #[doc(hidden)]
-    pub fn into_parts(self) -> (Target, A::Message, Duration) {
+    pub(crate) fn into_parts(self) -> (Target, A::Message, Duration) {
         let timeout = self.time_limit();
         (self.target, self.message, timeout)
     }

@@ -164,9 +164,8 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     }
 
     /// Wraps an address in a `Ref`, which has the actor's methods.
-    #[doc(hidden)]
     #[must_use]
-    pub fn from_address(address: Address) -> Self {
+    pub(crate) fn from_address(address: Address) -> Self {
         Self::of(Target(Place::Bound(address)))
     }
 
@@ -177,9 +176,8 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     /// `NoConnection` of another node.
     ///
     /// It takes no `self`, so that it hides no method of the actor.
-    #[doc(hidden)]
     #[must_use]
-    pub fn without_deadline(this: Self) -> Option<Self> {
+    pub(crate) fn without_deadline(this: Self) -> Option<Self> {
         let Place::Bound(address) = &this.target().0 else { return Some(this) };
         let Ok(router) = address.router(ActorType::of::<A::Actor>()) else { return Some(this) };
         if !router.context.locator.has_candidates(&router.key) {
@@ -190,9 +188,8 @@ impl<A: ?Sized + Referent<Actor: Referable>> Ref<A> {
     }
 
     /// Returns a `Ref` to a durable actor whose calls take a detour for as long as that exists. They have no deadline.
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_detour(this: &Self, detour: Weak<dyn Detour>) -> Self {
+    pub(crate) fn with_detour(this: &Self, detour: Weak<dyn Detour>) -> Self {
         let target = this.target().clone();
         Self::of(Target(Place::Diverted(Arc::new(Diverted { target, detour }))))
     }

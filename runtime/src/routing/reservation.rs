@@ -211,8 +211,7 @@ impl Drop for Reservation {
 
 impl Node {
     /// Tells the routers of a singleton that it has got its first supervisor, or has lost its last.
-    #[doc(hidden)]
-    pub fn note_supervisors_changed(&self, name: &str) {
+    pub(crate) fn note_supervisors_changed(&self, name: &str) {
         for router in self.routers_of(&Space::Cluster(singletons()), name) {
             router.wake_driver();
         }

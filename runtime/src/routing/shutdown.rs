@@ -34,8 +34,7 @@ impl Node {
     }
 
     /// Waits, without a time limit, until the casts that this node has accepted so far are in mailboxes or are dead letters.
-    #[doc(hidden)]
-    pub async fn flush_routers(&self) {
+    pub(crate) async fn flush_routers(&self) {
         let Some(routing) = self.find_extension::<Routing>() else { return };
         let is_empty = |router: &Arc<Router>| router.queued() == 0;
         let mut waiting = routing.casting_routers();

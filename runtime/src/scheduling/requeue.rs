@@ -36,9 +36,8 @@ impl Requeue {
     }
 
     /// Spawns the helper task on the given platform.
-    #[doc(hidden)]
     #[must_use]
-    pub fn spawn_on(platform: &Platform) -> Self {
+    pub(crate) fn spawn_on(platform: &Platform) -> Self {
         let steps = Arc::<Steps>::default();
         let helped = Arc::clone(&steps);
         let helper = platform.spawn(Box::pin(async move {

@@ -75,7 +75,7 @@ impl KillSwitch {
 /// Runs a boxed future as a task. Boxing lets tokio's task code be compiled once for each output type, instead of once
 /// for each future: see D77 in `docs/contributing/decisions.md`.
 #[inline(never)]
-pub fn spawn_boxed<T: Send + 'static>(
+pub(crate) fn spawn_boxed<T: Send + 'static>(
     runtime: &Handle,
     task: BoxFuture<'static, T>,
 ) -> JoinHandle<T> {

@@ -83,8 +83,7 @@ impl Node {
 
     /// Called before the last hosts of a keyed actor type stop. Waits until the casts to its keys have been handled, or the drain
     /// time is over.
-    #[doc(hidden)]
-    pub async fn finish_casts_to_keys(&self, host: &AnyPid, kind: &str) {
+    pub(crate) async fn finish_casts_to_keys(&self, host: &AnyPid, kind: &str) {
         let until_quiet = || self.until_keys_are_quiet(kind);
         self.finish_casts_before_stop(self.has_draining_peers(), until_quiet).await;
         self.note_passed_receivers(host, 1);

@@ -30,8 +30,7 @@ impl Node {
     /// Registers a step for a phase of the shutdown. It replaces any step of that phase with the same name.
     ///
     /// Register it before the phase begins, or it may not run. The log shows `name` if the step runs out of time.
-    #[doc(hidden)]
-    pub fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
+    pub(crate) fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
         self.extension(Steps::default).0.lock().insert(StepKey { phase, name }, step);
     }
 

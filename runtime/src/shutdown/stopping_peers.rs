@@ -33,8 +33,7 @@ impl Node {
 
     /// Like [`Node::has_stopping_peers`], but also finds the peers that have begun to shut down at the same moment. It is for a
     /// step of [`Phase::Peers`] that waits for them, and ends the routing of casts before that wait.
-    #[doc(hidden)]
-    pub async fn find_stopping_peers(&self) -> bool {
+    pub(crate) async fn find_stopping_peers(&self) -> bool {
         // The answer to a farewell follows the peer's notice. A node with routed actors has said farewell already.
         if !self.0.has_routed_actors.load(Ordering::Relaxed) {
             self.say_farewell_to_routers().await;
@@ -44,9 +43,8 @@ impl Node {
     }
 
     /// Whether a connected node is known to shut down, and has not stopped its actors yet.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_stopping_peers(&self) -> bool {
+    pub(crate) fn has_stopping_peers(&self) -> bool {
         self.visible_peers().any(|peer| peer.lifecycle.is_stopping_actors())
     }
 

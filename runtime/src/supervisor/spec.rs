@@ -90,9 +90,8 @@ impl SupervisorSpec {
     }
 
     /// Makes the supervisor delay its restarts beyond the default intensity, instead of giving up. For the runner.
-    #[doc(hidden)]
     #[must_use]
-    pub fn backing_off(mut self) -> Self {
+    pub(crate) fn backing_off(mut self) -> Self {
         self.rules.backs_off = true;
         self
     }
@@ -171,9 +170,8 @@ impl SupervisorSpec {
     }
 
     /// Returns a durable actor type that this tree declares at any depth, if there is one.
-    #[doc(hidden)]
     #[must_use]
-    pub fn durable_type(&self) -> Option<&'static str> {
+    pub(crate) fn durable_type(&self) -> Option<&'static str> {
         self.children.iter().find_map(|child| child.durable_type)
     }
 

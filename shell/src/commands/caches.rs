@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use starlings::caches::inspection::{self, Collection};
 use starlings::caches::{Cache, CacheEntry, Confirm, OpenCaches as _};
-use starlings::runtime::service::{Form, decode_kept};
+use starlings::runtime::internal::services::{Form, decode_kept};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 

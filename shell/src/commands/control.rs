@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use starlings::runtime::service::RetryPolicy;
+use starlings::runtime::internal::services::RetryPolicy;
 use tokio::time::Instant;
 
 use super::{COMMANDS, Command, family, named};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use starlings::inspection::{Cell, Query, Report, is_internal_type};
-use starlings::runtime::ordered::{OrdMap, OrdSet};
+use starlings::runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings::{Node, NodeExt as _, NodeId};
 use tokio::task::JoinSet;
 

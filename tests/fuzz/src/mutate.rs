@@ -1,6 +1,6 @@
 //! A mutator without coverage feedback, which is fast and runs on any toolchain.
 
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 /// The maximum size of an input.
 const INPUT_BYTES_MAX: usize = 4096;

@@ -1,6 +1,7 @@
 //! Well-formed inputs for each target, from which fuzzing starts.
 
-use starlings_runtime::{AnyPid, append, fuzzing};
+use starlings_runtime::internal::fuzzing;
+use starlings_runtime::{AnyPid, append};
 use starlings_transport::fuzzing::{
     admitted, body, datagram, datagram_parts, frame, named, pack, proxy_answer,
     resumption_messages, unwrapped,

@@ -1,6 +1,6 @@
 //! A build that adds `evolve = true`, beside the build before it.
 
-use starlings_runtime::service::Broadcast;
+use starlings_runtime::internal::names::{Broadcast, NodeForNames};
 use starlings_runtime::{CastError, Items, Node, Pid, Spawnable, actor};
 
 use crate::bridge::Bridge;

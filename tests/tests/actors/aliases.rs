@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
+use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{CallError, ExitReason, Node, PendingCall, Pid, Reply, actor};
 
 use crate::bridge::Bridge;

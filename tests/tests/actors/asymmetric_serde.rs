@@ -2,9 +2,8 @@
 //! refused, and never arrive as a different value.
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{
-    CallError, CastError, Pid, RunError, SpawnError, actor, encode_cast, remote,
-};
+use starlings_runtime::internal::transport::encode_cast;
+use starlings_runtime::{CallError, CastError, Pid, RunError, SpawnError, actor, remote};
 
 use crate::bridge::Bridge;
 use crate::fixture::{empty_parts, eventually};

@@ -6,10 +6,11 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use starlings_runtime::{
-    BoxFuture, DownReason, Envelope, LaneKey, Node, NodeId, Outlet, OutletError, SessionInfo,
-    SessionIngress, Urgency, WireError,
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::transport::{
+    Outlet, OutletError, SessionInfo, SessionIngress, Urgency,
 };
+use starlings_runtime::{BoxFuture, DownReason, Envelope, LaneKey, Node, NodeId, WireError};
 
 /// One direction of a bridge.
 #[derive(Debug, Default)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::services::NodeForServices;
+
 use crate::fixture::node;
 
 /// Goal: an extension's constructor runs without any lock held, so it may request other extensions, even ones in the same

@@ -5,9 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use starlings_runtime::internal::builder::NodeParts;
 use starlings_runtime::{
-    Cx, Down, Exit, ExitReason, Incarnation, MonitorRef, Node, NodeInstance, NodeParts, Reply,
-    Result, Spawnable, actor,
+    Cx, Down, Exit, ExitReason, Incarnation, MonitorRef, Node, NodeInstance, Reply, Result,
+    Spawnable, actor,
 };
 
 /// How long a test waits for a condition. Only a failing test waits that long, even on a busy machine.

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::internal::transport::OutletError;
 use starlings_runtime::{
-    DownReason, ExitReason, Node, NodeId, OutletError, RemoteFunction, RunError, SpawnError, actor,
-    remote,
+    DownReason, ExitReason, Node, NodeId, RemoteFunction, RunError, SpawnError, actor, remote,
 };
 use tokio::time::Instant;
 

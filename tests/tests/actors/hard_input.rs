@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
+use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{
     AnyPid, CallError, CastError, ExitReason, Node, Pid, Reply, SupervisorMethods as _,
     SupervisorSpec, actor, spec,

@@ -8,9 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::transport::Carrier;
 use starlings_runtime::{
-    BoxFuture, CallError, Carrier, CastError, ConnectError, DownReason, ExitReason, Node,
-    NodeEvent, NodeId, Pid, actor,
+    BoxFuture, CallError, CastError, ConnectError, DownReason, ExitReason, Node, NodeEvent, NodeId,
+    Pid, actor,
 };
 use tokio::sync::oneshot;
 use tokio::time::timeout;

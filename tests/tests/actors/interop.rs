@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::interop::{self, Hosted, ractor};
 use starlings_runtime::{CastError, ExitReason, Node, Pid, SPAWN_TIMEOUT_DEFAULT, SpawnError};
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, ExitReason, Node, Pid, RegisterError, SpawnError};
 use tokio::sync::Notify;
 

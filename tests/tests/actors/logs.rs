@@ -2,6 +2,7 @@
 
 use std::io;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Exit, ExitReason, Pid};
 use tokio::sync::oneshot;
 use tokio::time::timeout;

@@ -1,6 +1,7 @@
 //! How casts between two nodes are counted if they do not reach their actor.
 
-use starlings_runtime::service::Topic;
+use starlings_runtime::internal::inspection::NodeForInspection;
+use starlings_runtime::internal::services::Topic;
 use starlings_runtime::{Node, actor};
 
 use crate::bridge::Bridge;

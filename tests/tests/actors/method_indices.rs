@@ -5,9 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::transport::{
+    Outlet, OutletError, SessionInfo, SessionIngress, Urgency,
+};
 use starlings_runtime::{
-    BoxFuture, DownReason, Envelope, LaneKey, Node, Outlet, OutletError, SessionInfo,
-    SessionIngress, TraceContext, Urgency, WireError, actor,
+    BoxFuture, DownReason, Envelope, LaneKey, Node, TraceContext, WireError, actor,
 };
 use tracing::Level;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{
-    BoxFuture, CallError, Carrier, ConnectError, ExitReason, Node, NodeId, Pid,
-};
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::transport::Carrier;
+use starlings_runtime::{BoxFuture, CallError, ConnectError, ExitReason, Node, NodeId, Pid};
 use tokio::time::Instant;
 
 use crate::bridge::Bridge;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, CastError, Cx, ExitReason, Node, Pid, actor};
 use tokio::sync::Notify;
 use tokio::time::Instant;

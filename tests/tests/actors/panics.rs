@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
+use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{
     CallError, CastError, ExitReason, Node, Pid, RunError, SpawnError, actor, remote,
 };

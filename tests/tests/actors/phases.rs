@@ -4,7 +4,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::Phase;
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::services::{NodeForServices, Phase};
 use starlings_runtime::{BoxFuture, Node, Reply, Supervisor, actor, spec};
 use tokio::time::Instant;
 

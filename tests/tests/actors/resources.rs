@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     CallError, CastError, Node, Remote as _, RunError, SpawnError, actor, remote,
 };

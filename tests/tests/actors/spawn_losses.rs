@@ -3,6 +3,7 @@
 use std::future::IntoFuture as _;
 use std::time::Duration;
 
+use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_runtime::{AnyPid, Pid, SpawnError};
 use tokio::sync::oneshot;
 

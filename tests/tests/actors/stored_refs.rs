@@ -2,7 +2,7 @@
 //!
 //! Never change these bytes: users have them in their tables, caches and databases.
 
-use starlings_runtime::service::{Form, NAMED_FORM, encode_kept};
+use starlings_runtime::internal::services::{Form, NAMED_FORM, NodeForServices, encode_kept};
 use starlings_runtime::{CallError, Node, Ref, RefError, Supervisor, spec};
 
 use crate::bridge::Bridge;

@@ -1,7 +1,7 @@
 //! Two builds of one actor side by side, which exchange their messages by name.
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::Broadcast;
+use starlings_runtime::internal::names::Broadcast;
 use starlings_runtime::{CallError, CastError, Node, Pid, SpawnError, actor};
 
 use crate::bridge::Bridge;

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use starlings_runtime::service::{Location, Locator, Namespace, Need};
+use starlings_runtime::internal::hosting::{
+    Location, Locator, Namespace, Need, NodeForHosting, RefForHosting,
+};
+use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{AnyPid, BoxFuture, CastError, Cx, Node, Pid, Ref, RefError, Reply, actor};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -126,7 +129,7 @@ async fn call(to: Pid<Runner>, timeout: Duration) {
 /// Returns the callee and the method of each of an actor's waits.
 fn waits_of(node: &Node, actor: &Pid<Runner>) -> Vec<String> {
     let waits = node.visit_actor(actor.any().serial(), |seen| seen.awaited_calls(8)).unwrap();
-    let describe = |wait: starlings_runtime::service::AwaitedCall| {
+    let describe = |wait: starlings_runtime::internal::inspection::AwaitedCall| {
         let callee = wait.pid.map(|pid| pid.to_string()).or(wait.key).unwrap();
         format!("{callee} {}", wait.method.unwrap())
     };

@@ -14,6 +14,7 @@ use starlings::prelude::*;
 use starlings::{CacheError, until};
 use starlings_fixtures::world::{cluster, sever, start};
 use starlings_fixtures::{DEADLINE, alone, simulate};
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{Instant, timeout};
 
 async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {

@@ -7,7 +7,9 @@ use starlings::prelude::*;
 use starlings_fixtures::{on_all, paused};
 use starlings_registry::{DEFAULT_SCOPE, Groups, Names};
 use starlings_replication::{Services, announce};
-use starlings_runtime::{Carrier, Incarnation, NodeInstance, NodeParts};
+use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
+use starlings_runtime::internal::transport::Carrier;
+use starlings_runtime::{Incarnation, NodeInstance};
 use starlings_transport::{Cookie, Transport, TransportConfig};
 
 struct Worker;

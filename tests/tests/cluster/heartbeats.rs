@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use starlings::nodes::{DownReason, HeartbeatError};
 use starlings::prelude::*;
-use starlings::runtime::{Incarnation, NodeInstance, NodeParts};
+use starlings::runtime::internal::builder::NodeParts;
+use starlings::runtime::{Incarnation, NodeInstance};
 use starlings_fixtures::world::start_with;
 use starlings_fixtures::{DEADLINE, simulate};
 use starlings_testing::World;

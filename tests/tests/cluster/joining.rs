@@ -6,6 +6,7 @@ use starlings::caches::CacheError;
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
 use starlings_fixtures::Fallible;
+use starlings_runtime::internal::jobs::NodeForJobs;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

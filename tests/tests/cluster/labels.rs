@@ -7,6 +7,7 @@ use starlings::nodes::{NodeBuilder, StartNodeError};
 use starlings::prelude::*;
 use starlings_fixtures::world::plain;
 use starlings_fixtures::{secs, simulate};
+use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_testing::World;
 use tokio::time::sleep;
 

@@ -9,7 +9,7 @@ use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings_fixtures::world::{fix_delay, mesh, silence, simulate, simulate_races};
 use starlings_fixtures::{ms, secs, supervise};
-use starlings_runtime::service::INTRODUCTION_MAX;
+use starlings_runtime::internal::hosting::INTRODUCTION_MAX;
 use tokio::time::{Instant, sleep};
 
 const SHARDS: u16 = 32;

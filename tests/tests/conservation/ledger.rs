@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_runtime::internal::transport::EnvelopeForTransport;
 
 use crate::senders::Kind;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use starlings::actors::DeadLetter;
 use starlings::prelude::*;
+use starlings_runtime::internal::transport::EnvelopeForTransport;
 use tokio::sync::broadcast;
 
 use crate::addresses::{Address, Route};

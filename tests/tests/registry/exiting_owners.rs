@@ -8,6 +8,7 @@ use starlings::prelude::*;
 use starlings::spawning::SpawnError;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate};
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{Instant, sleep};
 
 const NAME: &str = "hall";

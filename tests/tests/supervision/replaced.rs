@@ -9,6 +9,7 @@ use starlings::prelude::*;
 use starlings::supervision::AutoShutdown;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate};
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 const USER: &str = "ann";

@@ -10,7 +10,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use starlings_replication::Services;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Cx, Node, NodeInstance, Timeout, actor, spec};
 use starlings_transport::{Transport, reconnect};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_replication::proto::batch;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use crate::proto::mesh::wire::{Known, Message};

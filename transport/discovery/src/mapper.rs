@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{LogLimit, LogRate, RetryPolicy};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{LogLimit, LogRate, RetryPolicy};
 use starlings_runtime::{
     BoxFuture, ChildSpec, Cx, ExitReason, NodeId, NodeInstance, TaskDone, actor, spec,
 };

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use starlings_replication::proto::{self as kit, Machine};
 use starlings_replication::{Driver, Effects, Service, child};
-use starlings_runtime::service::Follower;
+use starlings_runtime::internal::services::{Follower, NodeForServices};
 use starlings_runtime::{AnyPid, ChildSpec, Node, NodeEvent, NodeId, NodeInstance};
 use starlings_transport::{Transport, reconnect};
 

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use starlings_runtime::{Envelope, LaneKey, Urgency};
+use starlings_runtime::internal::transport::{EnvelopeForTransport, Urgency};
+use starlings_runtime::{Envelope, LaneKey};
 use tokio::time::timeout;
 
 use super::{AppendError, IDLE_BYTES, LANE_BYTES_HARD, LANE_BYTES_SOFT, Lane, Work};

@@ -26,8 +26,9 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::{Envelope, append_bytes};
+use starlings_runtime::Envelope;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::transport::{EnvelopeForTransport, append_bytes};
 
 use crate::wire::{After, Fragment, FragmentStart};
 
@@ -38,7 +39,8 @@ mod tests;
 /// one loses its session. Larger data should be a file, or a stream of messages.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 20;
 
-const _: () = assert!(MESSAGE_BYTES_MAX >= starlings_runtime::KEPT_ENVELOPE_BYTES_MAX);
+const _: () =
+    assert!(MESSAGE_BYTES_MAX >= starlings_runtime::internal::transport::KEPT_ENVELOPE_BYTES_MAX);
 
 /// Refusable messages are refused once this many bytes wait behind another message of their key. The first
 /// message of a key does not count, however long it is, so that another one may always follow.

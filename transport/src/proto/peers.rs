@@ -23,7 +23,7 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{DownReason, Incarnation, NodeId, NodeInstance};
 
 use super::book::ADDRESSES_MAX;

@@ -16,7 +16,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 #[cfg(test)]
 mod tests;

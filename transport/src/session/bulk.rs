@@ -11,7 +11,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use parking_lot::Mutex;
-use starlings_runtime::{Envelope, Urgency};
+use starlings_runtime::Envelope;
+use starlings_runtime::internal::transport::{EnvelopeForTransport, Urgency};
 use tokio::sync::Notify;
 
 use crate::frame::ENVELOPE_BYTES_MAX;

@@ -4,7 +4,7 @@
 //! one that waits for an earlier write, and an acknowledgement needs to look only at the front of each queue.
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use tokio::sync::oneshot;
 
 use super::Confirm;

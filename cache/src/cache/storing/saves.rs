@@ -6,7 +6,8 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use starlings_replication::disk::{self, Failure, Kept};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::file::{self, Store};
 use crate::cache::Cache;

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use starlings_runtime::NodeInstance;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::{Peer, Peers};
 use crate::proto::context::CausalContext;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use starlings_replication::proto::batch::{Need, encode};
 use starlings_runtime::NodeInstance;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::{IncomingSync, Receiver, SyncReason, Trimmed};
 use crate::proto::context::CausalContext;

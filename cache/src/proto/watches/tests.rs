@@ -1,3 +1,4 @@
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, Timeout, actor,
 };

@@ -17,8 +17,10 @@ use serde::de::{
 };
 use serde::{Deserializer, Serialize};
 use serde_json::Value;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{ArgumentMatch, NAMED_FORM, decode_kept};
+use starlings_runtime::internal::durable::ArgumentMatch;
+use starlings_runtime::internal::jobs::NodeForJobs;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NAMED_FORM, NodeForServices, decode_kept};
 use starlings_runtime::{ExitReason, Node, RemoteFunction};
 
 use super::{Job, trace};

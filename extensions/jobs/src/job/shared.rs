@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
-use starlings_runtime::service::{CapturedTrace, Platform};
+use starlings_runtime::internal::services::{CapturedTrace, Platform};
 use starlings_runtime::{Node, RemoteFunction, TraceContext};
 use tokio::sync::{RwLock, oneshot};
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::Platform;
 
 pub(crate) struct Threads {
     platform: Platform,

@@ -10,7 +10,9 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use starlings_registry::Registry as _;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::jobs::CxForJobs;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, TraceContext, actor,
 };

@@ -16,7 +16,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::id::JobId;
 use super::postponement::{Cause, Postponement};

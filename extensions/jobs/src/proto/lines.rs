@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::Micros;
 use super::id::JobId;

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::splitmix64;
 
 use super::Micros;
 use super::id::JobId;

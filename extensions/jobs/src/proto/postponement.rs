@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::wire::Outcome;
 

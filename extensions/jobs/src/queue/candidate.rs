@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::{LogRate, Problem, SHUTDOWN_DEFAULT};
+use starlings_runtime::internal::jobs::SpawnForJobs;
+use starlings_runtime::internal::services::{LogRate, NodeForServices, Problem, SHUTDOWN_DEFAULT};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
 };

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use starlings_registry::{Metadata, Registry as _};
-use starlings_runtime::service::LogRate;
+use starlings_runtime::internal::services::{LogRate, NodeForServices};
 use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
 };

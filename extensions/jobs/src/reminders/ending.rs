@@ -4,6 +4,7 @@
 //! of other handlers. A periodic reminder continues as a new job, because no [`Change`] reschedules a running one.
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
 use starlings_tables::durable::generated::{DueReminder, Occurrence, ReminderId};
 use starlings_tables::{TableError, Tx};

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 use super::{Controls, Head, Spec};
 use crate::proto::id::JobId;

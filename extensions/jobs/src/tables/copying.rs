@@ -2,6 +2,7 @@
 //!
 //! A queue has a head in a database only once a dispatcher has run there. From then on, its rows in the tables are obsolete.
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
 use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
 use starlings_tables::{ReservedSnapshot, TableError, Tables, Tx};
 

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{Phase, RetryPolicy};
+use starlings_runtime::internal::jobs::NodeForJobs;
+use starlings_runtime::internal::services::{NodeForServices, Phase, RetryPolicy};
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,

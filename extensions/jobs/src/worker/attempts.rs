@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{CapturedTrace, outlasts};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::{CapturedTrace, NodeForServices, outlasts};
 use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};

@@ -6,7 +6,8 @@
 //! A worker that has lost its session cannot tell whether the pool has moved, so it finishes its calls as if it had,
 //! and opens a second session for new ones.
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::jobs::SpawnForJobs;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Result, actor};
 
 use super::Settings;

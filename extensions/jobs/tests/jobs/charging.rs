@@ -8,6 +8,7 @@ use starlings::until;
 use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::RwLock;
 use tokio::time::{Instant, advance, sleep};
 

@@ -11,6 +11,7 @@ use starlings::{NodeBuilder, until};
 use starlings_fixtures::{Fallible, ms, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, NewJob, QueueHandle};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 

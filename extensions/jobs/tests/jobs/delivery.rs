@@ -9,6 +9,7 @@ use starlings::{NodeBuilder, until};
 use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, JobState, QueueHandle};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_testing::World;
 use tokio::time::sleep;
 

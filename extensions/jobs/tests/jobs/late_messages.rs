@@ -7,6 +7,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings_fixtures::{ms, secs, supervise};
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::builder::NodeForBuilder;
 use tokio::time::sleep;
 
 struct Archive(Arc<AtomicU32>);

@@ -7,6 +7,7 @@ use starlings::prelude::*;
 use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::PoolError;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

@@ -9,6 +9,7 @@ use starlings::prelude::*;
 use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::common::{QUEUE, serve, simulate};
 

@@ -3,6 +3,7 @@
 use starlings::prelude::*;
 use starlings_fixtures::secs;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 use super::common::Task::Succeed;

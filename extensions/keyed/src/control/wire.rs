@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use crate::error::KeyedError;
 

@@ -7,7 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::{CapturedTrace, Handoff, Need, Recipient, RelayedCall};
+use starlings_runtime::internal::hosting::{Handoff, Need, NodeForHosting, RelayedCall};
+use starlings_runtime::internal::services::{CapturedTrace, NodeForServices, Recipient};
 use starlings_runtime::{Cx, DeadLetterReason, NodeInstance, Reply};
 
 use super::starting::Gate;

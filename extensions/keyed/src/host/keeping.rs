@@ -20,8 +20,9 @@ use std::time::Duration;
 
 use starlings_cache::{Cache, Confirm, Snapshot};
 use starlings_registry::Key;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{KeptChange, KeptMark, KeptStore, STORAGE_ERROR_PAUSE, outlasts};
+use starlings_runtime::internal::durable::{KeptChange, KeptMark, KeptStore};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::{STORAGE_ERROR_PAUSE, outlasts};
 use starlings_runtime::{AnyPid, CALL_TIMEOUT_DEFAULT, Cx, Reply, SpawnError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -5,7 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Cx, ExitReason, Reply};
 use tokio::time::Instant;
 

@@ -16,8 +16,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::{Encoded, NodeForHosting};
+use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::{AnyPid, Cx, NodeInstance};
 
 use super::Host;

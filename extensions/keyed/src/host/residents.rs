@@ -31,7 +31,7 @@ mod warnings;
 
 use std::sync::Arc;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Cx, Timeout};
 
 use super::Host;

@@ -6,8 +6,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{FinalExit, Handoff, Hosted, OnStart, QueuedStart, START_PAUSE};
+use starlings_runtime::internal::hosting::{
+    FinalExit, Handoff, Hosted, NodeForHosting, OnStart, QueuedStart,
+};
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::{NodeForServices, START_PAUSE};
 use starlings_runtime::{Cx, ExitReason, SpawnError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -17,8 +17,8 @@ use std::time::Duration;
 use foldhash::HashMap;
 use starlings_registry::proto::names::Value;
 use starlings_runtime::Timeout;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{Encoded, Handoff};
+use starlings_runtime::internal::hosting::{Encoded, Handoff};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use tokio::time::Instant;
 
 use super::driving::Caller;

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use starlings_registry::Key;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{LogRate, Problem};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{LogRate, NodeForServices, Problem};
 use starlings_runtime::{Escaped, Node};
 use tracing::field::display;
 

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::iter::repeat_n;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 /// From which node to which one a shard moves, for each that does. Afterwards the counts differ by one at most.
 pub(super) fn moves<'a>(counts: &OrdMap<&'a NodeId, usize>) -> Vec<(&'a NodeId, &'a NodeId)> {

@@ -24,7 +24,7 @@ use std::time::Duration;
 use starlings_registry::proto::names::{self, Value};
 use starlings_registry::{Key, Metadata};
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::wire::{Name, Told, metadata};
 

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::{NodeId, NodeInstance};
 use xxhash_rust::xxh3::xxh3_64;
 

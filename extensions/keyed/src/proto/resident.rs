@@ -44,7 +44,7 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
 use starlings_runtime::NodeInstance;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::life::End;
 use super::majority::Standing;

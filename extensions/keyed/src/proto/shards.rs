@@ -18,8 +18,9 @@ use std::time::Duration;
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, NameError, Value};
 use starlings_replication::proto::Output;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{LastOwner, Sight, Standing, Turns};
+use starlings_runtime::internal::hosting::{LastOwner, Sight, Standing, Turns};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use super::candidates::{Candidates, Shape};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use starlings_jobs::JobId;
 use starlings_jobs::store::{Claim, Controls, DEAD_TIME, Head, Pick, Plan, Ready, Step, WorkerId};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;

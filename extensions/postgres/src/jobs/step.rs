@@ -14,7 +14,7 @@ use serde_json::Value;
 use starlings_jobs::store::{
     AttemptId, Claim, ClaimedJob, DEAD_MAX, Ended, Head, Key, Phase, Plan, Step, Stepped, WorkerId,
 };
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_tables::store::DatabaseError;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task::JoinSet;

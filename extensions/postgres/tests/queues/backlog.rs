@@ -4,6 +4,7 @@ use starlings::prelude::*;
 use starlings_fixtures::DEADLINE;
 use starlings_jobs::Priority;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::timeout;
 

@@ -5,6 +5,7 @@ use starlings::until;
 use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Sql;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 use tokio_postgres::GenericClient;

@@ -10,6 +10,7 @@ use starlings::until;
 use starlings_fixtures::DEADLINE;
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::common::{Fallible, start};
 use crate::servers::PostgresServer;

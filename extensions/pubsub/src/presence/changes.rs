@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use starlings_runtime::service::RequestEnd;
+use starlings_runtime::internal::services::RequestEnd;
 
 use super::Presence;
 use crate::hub::reader::Reader;

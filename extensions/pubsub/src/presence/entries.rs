@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Node, NodeId};
 
 use crate::TopicError;

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::name::Name;
 use super::wire::{Encoded, Item};

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 /// The maximum number of departed nodes that are remembered. It is far more than a cluster has, and matters only if names

@@ -12,7 +12,7 @@ use starlings_replication::Holding;
 use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::tree::{Item, Tree};
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::name::Name;

@@ -11,7 +11,7 @@ use starlings_replication::Holding;
 use starlings_replication::proto::batch::Message;
 use starlings_replication::proto::facts::{Facts, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::backlog::Source;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::services::Form;
 
 use super::name::Name;
 

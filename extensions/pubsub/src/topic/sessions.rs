@@ -4,7 +4,7 @@
 use std::sync::Weak;
 
 use starlings_replication::Driver;
-use starlings_runtime::service::Follower;
+use starlings_runtime::internal::services::Follower;
 use starlings_runtime::{AnyPid, DownReason, NodeEvent, NodeInstance};
 
 use super::Delivery;

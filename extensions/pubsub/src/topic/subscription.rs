@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use serde::de::DeserializeOwned;
 use starlings_replication::Services;
-use starlings_runtime::service::RequestEnd;
+use starlings_runtime::internal::services::{NodeForServices, RequestEnd};
 
 use super::Topic;
 use crate::TopicError;

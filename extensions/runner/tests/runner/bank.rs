@@ -52,7 +52,7 @@ pub(crate) async fn serve(node: Node, stop: Stop) -> Result<(), Box<dyn std::err
 
 /// The payer, the payee and the amount of a request.
 fn transfer_of(mut id: u64) -> (u64, u64, i64) {
-    let mut draw = || starlings_runtime::service::splitmix64(&mut id) % ACCOUNTS;
+    let mut draw = || starlings_runtime::internal::services::splitmix64(&mut id) % ACCOUNTS;
     (draw(), draw(), 1 + draw() as i64)
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use starlings_replication::disk::{self, Failure};
 use starlings_runtime::NodeId;
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::Platform;
 
 use super::format::{self, Contents, Decoder, Header};
 use super::{BackupSummary, Fault, backup_error};

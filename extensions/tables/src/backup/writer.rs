@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
-use starlings_runtime::service::Platform;
+use starlings_runtime::internal::services::Platform;
 
 use super::format::{Contents, Decoder};
 use super::{BackupSummary, Fault, blocking, format};

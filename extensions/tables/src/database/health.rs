@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 

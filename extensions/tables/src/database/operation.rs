@@ -1,6 +1,7 @@
 //! One operation on a [`Store`](crate::store::Store), which may consist of several requests.
 
 use starlings_runtime::Node;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::{Database, Purpose};
 use crate::error::TableError;

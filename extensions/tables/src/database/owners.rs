@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::Node;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::oneshot;
 
 use super::{Database, Purpose};

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Query, ReportError, Reports, Services};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Lasting, Problem};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem};
 use starlings_runtime::{Node, NodeId, NodeInstance, report_error};
 use tokio::time::sleep;
 

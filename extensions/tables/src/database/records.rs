@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, RetryPolicy};
 use tokio::time::sleep;
 
 use crate::store::{

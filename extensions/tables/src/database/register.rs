@@ -14,8 +14,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Problem;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::{Incarnation, Node, NodeInstance, report_error};
 use tokio::time::{Instant, sleep};
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::Database;
 use crate::replica::voters::LOCKS_COLUMNS;

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Cx, ExitReason, Result, TaskDone, actor, spec};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};

@@ -4,7 +4,7 @@
 //! needs a majority, so both sides of a tie wait. A running node yields only to a larger party, or to an equal one that has
 //! run longer, so that wrong nodes cannot take all right ones out of service. An address at which nobody answers has no vote.
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 use crate::store::SESSION_TIME;

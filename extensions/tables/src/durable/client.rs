@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{BoxFuture, CallError, Escaped, RefCall, RefError, Target, Travels};
+use starlings_runtime::generated::{Target, Travels};
+use starlings_runtime::internal::durable::{NodeForDurable, RefCallForDurable};
+use starlings_runtime::{BoxFuture, CallError, Escaped, RefCall, RefError};
 use tokio::time::Instant;
 
 use super::Durable;

@@ -9,8 +9,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::internal::hosting::HoldsKey;
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::report_error;
-use starlings_runtime::service::{HoldsKey, Problem};
 use tokio::time::sleep;
 
 use super::expiry::StoreClock;

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::Semaphore;
 
 use super::DurableError;

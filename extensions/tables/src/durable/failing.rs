@@ -3,8 +3,8 @@
 //! Such a channel is not read during its pause, and the retry reads only that message. The rows have the same facts, so forgetting a
 //! channel costs one read, and a [sweep](super::sweep) corrects a pause that is outdated.
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RetryPolicy;
 use tokio::time::Instant;
 
 use super::stored::Channel;

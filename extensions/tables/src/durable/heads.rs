@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::row_store::PAGE_LEN;
 use super::stored::{Channel, by_channel};

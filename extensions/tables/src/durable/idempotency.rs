@@ -10,7 +10,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::durable::CxForDurable;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Cx, Overflow, Reply, Result};
 use tokio::time::sleep;
 

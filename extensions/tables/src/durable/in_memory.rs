@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use starlings_runtime::internal::durable::CxForDurable;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Cx, Node, Reply};
 use tokio::time::timeout;
 

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::row_store::PAGE_LEN;
 use super::stored::{Channel, MessageRow, by_channel};

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Namespace;
+use starlings_runtime::internal::hosting::Namespace;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::wire::{LineId, Message};
 use crate::store::StateKey;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Node, REF_TIMEOUT_DEFAULT};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::Form;
-use starlings_runtime::{Cx, ExitReason, Node, Target};
+use starlings_runtime::generated::Target;
+use starlings_runtime::internal::durable::RefCallForDurable;
+use starlings_runtime::internal::services::{Form, NodeForServices};
+use starlings_runtime::{Cx, ExitReason, Node};
 
 use super::Durable;
 use super::backlog::Backlogs;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 
 /// A message, which the actor replaces by its reply.
 pub(super) type Slot = Option<Box<dyn Any + Send>>;

@@ -8,7 +8,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use starlings_runtime::service::{HoldsKey, Namespace, Problem};
+use starlings_runtime::internal::hosting::{HoldsKey, Namespace};
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::{AnyPid, Node, RefError};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Namespace;
+use starlings_runtime::internal::hosting::Namespace;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use tokio::time::Instant;
 
 use super::failing::FailingChannels;

@@ -1,8 +1,10 @@
 //! Calls the hidden method of a durable actor, and reports a receiver that cannot be reached.
 
 use bytes::Bytes;
-use starlings_runtime::service::{Namespace, Problem};
-use starlings_runtime::{BoxFuture, Escaped, Node, RefError, Target, report_error};
+use starlings_runtime::generated::Target;
+use starlings_runtime::internal::hosting::Namespace;
+use starlings_runtime::internal::services::Problem;
+use starlings_runtime::{BoxFuture, Escaped, Node, RefError, report_error};
 
 use super::Durable;
 use super::ledger::Address;

@@ -15,7 +15,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::durable::CxForDurable;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Cx, Reply};
 
 use super::Durable;

@@ -6,7 +6,7 @@
 //! outbox.
 
 use serde_bytes::Bytes;
-use starlings_runtime::service::{Form, NAMED_FORM};
+use starlings_runtime::internal::services::{Form, NAMED_FORM};
 
 use super::wire::encode;
 use crate::proto::row::{NAMED_WITH_LEDGER, POSITIONAL_WITH_LEDGER};

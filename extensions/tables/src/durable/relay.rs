@@ -5,6 +5,7 @@
 //! read after the row's deletion. Floors only rise, so the release covers every copy.
 
 use starlings_runtime::NodeInstance;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::DurableError;
 use super::inbox::Delivery;

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::service::{BoxedReply, Detour, Problem};
-use starlings_runtime::{BoxFuture, CallError, Node, RefError, Target, WireError, report_error};
+use starlings_runtime::generated::Target;
+use starlings_runtime::internal::durable::{BoxedReply, Detour, NodeForDurable, RefCallForDurable};
+use starlings_runtime::internal::services::{NodeForServices, Problem};
+use starlings_runtime::{BoxFuture, CallError, Node, RefError, WireError, report_error};
 
 use super::Durable;
 use super::local_calls::{Lent, Slot};

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use starlings_runtime::Cx;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::Durable;
 use super::in_memory::{Book, Receipt, Staged, instance_of};

@@ -2,7 +2,7 @@
 
 use starlings_replication::{Reports, Rows};
 use starlings_runtime::Node;
-use starlings_runtime::service::{LogRate, Problem};
+use starlings_runtime::internal::services::{LogRate, NodeForServices, Problem};
 
 use super::row_store::table_name;
 use super::stored::{EXPIRIES, REQUESTS};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::stored::{EXPIRIES, MARKS, MESSAGES, REQUESTS, only};
 use crate::database::Purpose;

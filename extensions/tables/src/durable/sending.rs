@@ -3,10 +3,13 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::without_node_refs;
-use starlings_runtime::service::{Gate as _, Problem, encode_with, refuse_commit};
-use starlings_runtime::{CallError, Cx, Node, Ref, RefError, Target};
+use starlings_runtime::generated::Target;
+use starlings_runtime::internal::durable::{
+    Gate as _, NodeForDurable, refuse_commit, without_node_refs,
+};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, Problem, encode_with};
+use starlings_runtime::{CallError, Cx, Node, Ref, RefError};
 
 use super::Durable;
 use super::in_memory::{CHANGES_BYTES_MAX, Receipt, RowStorage};

@@ -3,9 +3,10 @@
 //! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
 
 use bytes::Bytes;
-use starlings_runtime::service::{
-    BoxedReply, Form, HoldingEffects, NAMED_FORM, catch_handler, encode_with,
+use starlings_runtime::internal::durable::{
+    BoxedReply, CxForDurable, HoldingEffects, NodeForDurable, catch_handler,
 };
+use starlings_runtime::internal::services::{Form, NAMED_FORM, encode_with};
 use starlings_runtime::{CallError, Cx, Reply};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::Cx;
-use starlings_runtime::service::{holds_effects, refuse_commit};
+use starlings_runtime::internal::durable::{holds_effects, refuse_commit};
 
 use super::Durable;
 use super::in_memory::{Staged, instance_of};

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::HoldsKey;
+use starlings_runtime::internal::hosting::HoldsKey;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 use super::expiry::StoreClock;

@@ -13,7 +13,7 @@ mod failure;
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{Effects, HoldingEffects};
+use starlings_runtime::internal::durable::{CxForDurable, Effects, HoldingEffects};
 use starlings_runtime::{CallError, Cx, ExitReason};
 
 use super::Durable;

@@ -4,8 +4,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::{Namespace, registry_of};
+use starlings_runtime::internal::durable::registry_of;
+use starlings_runtime::internal::hosting::Namespace;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Node, NodeId, RefError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};

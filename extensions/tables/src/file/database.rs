@@ -16,7 +16,7 @@ use redb::{
 use starlings_replication::disk::{Failure, Refusal};
 use starlings_replication::proto::batch::decode;
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::layout::{self, FORMAT};
 use super::removals::Removals;

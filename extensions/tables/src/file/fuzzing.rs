@@ -2,7 +2,7 @@
 
 use redb::StorageBackend as _;
 use starlings_replication::disk::Kept;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::backlog::{Backlog, Checkpoint};
 use super::layout::{self, Layout, WAL_BYTES};

@@ -19,7 +19,7 @@ use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
 use starlings_replication::disk::{Failure, Refusal};
 use starlings_replication::proto::batch;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::layout::{WAL_BYTES, WalParts, unreadable};

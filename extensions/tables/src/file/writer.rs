@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::{Problem, STORAGE_ERROR_PAUSE};
+use starlings_runtime::internal::services::{NodeForServices, Problem, STORAGE_ERROR_PAUSE};
 use starlings_runtime::{
     ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, TaskDone, Timeout, actor, spec,
 };

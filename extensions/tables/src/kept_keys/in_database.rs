@@ -14,7 +14,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use starlings_runtime::service::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
+use starlings_runtime::internal::durable::{
+    KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
+};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, BoxFuture, Node};
 use tokio::sync::OnceCell;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::{FAR_FUTURE, encode_kept, outlasts};
+use starlings_runtime::internal::services::{FAR_FUTURE, encode_kept, outlasts};
 use starlings_runtime::{AnyPid, BoxFuture};
 use tokio::time::{Instant, timeout, timeout_at};
 

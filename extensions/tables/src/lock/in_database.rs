@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::AnyPid;
-use starlings_runtime::service::{RetryPolicy, encode_kept};
+use starlings_runtime::internal::services::{NodeForServices, RetryPolicy, encode_kept};
 use tokio::time::timeout;
 
 use super::{Hold, Holder, Lock, Locking};

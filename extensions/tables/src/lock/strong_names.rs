@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, ExitReason, Node};
 
 use crate::database::Purpose;

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use tokio::sync::futures::Notified;
 use tokio::sync::{MutexGuard, Notify};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::reads::Reads;
 use super::requests::{Answer, Content, Requests};

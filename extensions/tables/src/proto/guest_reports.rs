@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::SESSION_TIME;
 use super::replica::Replica;

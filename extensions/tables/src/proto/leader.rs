@@ -19,7 +19,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::client::Client;
 use super::guest_reports::GuestReports;

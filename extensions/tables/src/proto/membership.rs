@@ -11,7 +11,7 @@
 //! A member is ignored if others have heard of more saves, from an earlier start, than its file had when it was opened.
 //! This detects most outdated copies of a file, but not all.
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::roster::Roster;

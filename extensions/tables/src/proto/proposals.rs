@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
-use starlings_runtime::ordered::OrdSet;
-use starlings_runtime::service::outlasts;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::outlasts;
 
 use super::WAIT_MAX;
 use super::reservations::Reservations;

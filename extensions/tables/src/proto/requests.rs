@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::window::Window;
 use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};

@@ -9,7 +9,7 @@
 use std::fmt;
 
 use smallvec::SmallVec;
-use starlings_runtime::service::{Form, NAMED_FORM};
+use starlings_runtime::internal::services::{Form, NAMED_FORM};
 use triomphe::ThinArc;
 
 use super::tree::Item;

@@ -12,7 +12,7 @@ use std::fmt;
 use std::time::Duration;
 
 use starlings_replication::proto::batch;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::row::Row;
 use super::store::Snapshot;

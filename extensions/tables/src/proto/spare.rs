@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::row::Row;
 use super::tree::{Item as _, Revisions, Tree};

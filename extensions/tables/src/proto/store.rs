@@ -9,8 +9,8 @@
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{Form, NAMED_FORM, decode_kept, encode_named};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::{Form, NAMED_FORM, decode_kept, encode_named};
 
 use super::keys::Span;
 use super::row::{Owner, Row};

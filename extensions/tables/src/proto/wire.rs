@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::Form;
 
 use super::roster::Roster;
 

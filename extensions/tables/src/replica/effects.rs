@@ -12,8 +12,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_replication::proto::batch;
 use starlings_replication::{Driver, Effects};
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Lasting, Problem, Topic};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem, Topic};
 use starlings_runtime::{Node, NodeId, NodeInstance, report_error};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 

@@ -6,6 +6,8 @@
 use std::time::Duration;
 
 use starlings_runtime::Node;
+use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::Tables;
 

@@ -3,7 +3,8 @@
 //! A successor starts within milliseconds, and often reads the local replica in `init`. The replica learns only with the leader's
 //! next message that a write is committed, and the leader may be the node that has died.
 
-use starlings_runtime::service::Follower;
+use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::services::{Follower, NodeForServices, PidForServices};
 use starlings_runtime::{AnyPid, NodeEvent, NodeInstance};
 
 use crate::service::WeakTables;

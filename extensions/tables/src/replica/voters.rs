@@ -1,7 +1,7 @@
 //! The Raft group as operators see it: who votes and leads, readiness, and the reports.
 
 use starlings_replication::Reports;
-use starlings_runtime::service::Topic;
+use starlings_runtime::internal::services::{NodeForServices, Topic};
 use starlings_runtime::{Node, NodeId};
 
 use crate::database::{GossipMembers, admit};

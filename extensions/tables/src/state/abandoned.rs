@@ -1,6 +1,7 @@
 //! Removes the owner rows that crashed instances have left without a state.
 
 use starlings_runtime::AnyPid;
+use starlings_runtime::internal::durable::NodeForDurable;
 
 use crate::error::TableError;
 use crate::proto::keys::Span;

@@ -26,8 +26,10 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{AskGate, Problem, Recipient, registry_of};
+use starlings_runtime::internal::durable::{AskGate, NodeForDurable, registry_of};
+use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::{NodeForServices, PidForServices, Problem, Recipient};
 use starlings_runtime::{AnyPid, Escaped, Node};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::internal::durable::CxForDurable;
 use starlings_runtime::{Actor, Cx};
 use tokio::time::Instant;
 

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::Node;
-use starlings_runtime::service::{Form, NAMED_FORM, encode_named};
+use starlings_runtime::internal::services::{Form, NAMED_FORM, NodeForServices, encode_named};
 
 use super::instance::Instance;
 use crate::error::{TableError, counted};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use starlings_runtime::service::{Admission, Gate, HeldReply, Problem};
+use starlings_runtime::internal::durable::{Admission, Gate, HeldReply};
+use starlings_runtime::internal::services::{NodeForServices, Problem};
 use starlings_runtime::{BoxFuture, ExitReason};
 use tokio::time::{sleep, timeout};
 

@@ -14,6 +14,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use starlings_runtime::internal::services::NodeForServices;
+
 use super::input_gate::Owner;
 use super::record::{Answer, Body, Decode, Record};
 use crate::database::{Database, Operation, Purpose};

@@ -2,7 +2,7 @@
 //! commit with rows follows the pid.
 
 use starlings_runtime::AnyPid;
-use starlings_runtime::service::encode_kept;
+use starlings_runtime::internal::services::{NodeForServices, encode_kept};
 
 use super::input_gate::Owner;
 use super::record::{Answer, Body, Decode, Record};

@@ -3,7 +3,8 @@
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use starlings_runtime::service::Recipient;
+use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::services::{NodeForServices, Recipient};
 use starlings_runtime::{DeadLetterReason, ExitReason};
 
 use super::commit::Casts;

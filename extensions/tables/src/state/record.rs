@@ -1,7 +1,7 @@
 //! The record of one actor in its store: a state, and the instance that owns it. The tables and databases implement it.
 
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::services::Form;
 
 use super::input_gate::Owner;
 use crate::error::TableError;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::services::Form;
 
 use super::fields;
 use super::in_tables::row_key;

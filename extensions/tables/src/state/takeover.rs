@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::services::Form;
 
 use super::fields;
 use super::instance::Instance;

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 
 use starlings_runtime::AnyPid;
+use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::error::TableError;

@@ -16,7 +16,8 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::{AskGate, Problem, Timing, after_yield};
+use starlings_runtime::internal::durable::{AskGate, after_yield};
+use starlings_runtime::internal::services::{NodeForServices, Problem, Timing};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

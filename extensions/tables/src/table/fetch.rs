@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::NodeId;
-use starlings_runtime::service::RECHECK_INTERVAL;
+use starlings_runtime::internal::services::{NodeForServices, RECHECK_INTERVAL};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -13,8 +13,8 @@ use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::Node;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::Form;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::{Form, NodeForServices};
 
 use crate::error::{TableError, counted};
 use crate::proto::View;

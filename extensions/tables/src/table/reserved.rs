@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::durable::NodeForDurable;
+
 use crate::error::{TableError, counted};
 use crate::proto::View;
 use crate::proto::keys::Span;

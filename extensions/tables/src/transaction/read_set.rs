@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use crate::proto::keys::Span;
 use crate::proto::rows::Rows;

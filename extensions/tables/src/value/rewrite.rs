@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::error::TableError;
 use crate::proto::keys::{Span, TableKey, after};

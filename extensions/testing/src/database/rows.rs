@@ -5,7 +5,7 @@ use starlings::store::{
 };
 use starlings::tables::TableError;
 use starlings::tables::durable::generated::Bytes;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 /// A page ends early when it has this many bytes.
 const PAGE_BYTES: usize = 4 << 20;

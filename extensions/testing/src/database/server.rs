@@ -5,7 +5,7 @@ use starlings::store::{
     RowChange, SESSION_TIME, StateChange, StateKey, StateRange, StoredState,
 };
 use starlings::tables::Token;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use tokio::time::Instant;
 
 use super::rows::Rows;

@@ -1,6 +1,7 @@
 //! Applies the rule by which nodes match stored arguments, and judges the stored messages of durable actors by it.
 
-use starlings_runtime::service::{ArgumentMatch, Interface, OperationKind};
+use starlings_runtime::internal::durable::ArgumentMatch;
+use starlings_runtime::internal::simulator::{Interface, OperationKind};
 
 use super::SchemaChange;
 use super::Verdict::{Breaks, Compatible, Misread, OldBuildsCannotRead};

@@ -4,7 +4,8 @@
 //! sample, which later builds must read. What the type has accepted becomes its [`rules`], which stand in
 //! for this build when it is the old one.
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::describer::{Encoding, FLATTENED};
 use super::part::{MAP_KEY, MAP_VALUE, Part, escaped};

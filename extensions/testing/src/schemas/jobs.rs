@@ -2,7 +2,8 @@
 //!
 //! A stored argument goes to the parameter that has its name, or else to a new parameter at its position.
 
-use starlings_runtime::service::{ArgumentMatch, Interface};
+use starlings_runtime::internal::durable::ArgumentMatch;
+use starlings_runtime::internal::simulator::Interface;
 
 use super::Verdict::{Breaks, Compatible, Misread, OldBuildsCannotRead};
 use super::arguments::match_parts;

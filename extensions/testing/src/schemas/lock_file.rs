@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::service::text;
 
 use super::part::Part;

@@ -3,8 +3,9 @@
 //! An entry records the method's definition, and the runtime's comparison of two definitions decides whether a change breaks
 //! the upgrade. The described types are for readers of the file, and for the parts that nodes do not compare.
 
-use starlings_runtime::service::{
-    Check, Comparison, Definition, Obstacle, Operation, OperationKind, Shape,
+use starlings_runtime::internal::names::Check;
+use starlings_runtime::internal::simulator::{
+    Comparison, Definition, Obstacle, Operation, OperationKind, Shape,
 };
 
 use super::difference::{Difference, Extent, differences};

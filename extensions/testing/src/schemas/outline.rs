@@ -1,6 +1,6 @@
 //! Describes a type as the fingerprints of messages see it, and completes that description from samples.
 
-use starlings_runtime::service::Outline;
+use starlings_runtime::internal::simulator::Outline;
 
 use super::part::{ITEM, MAP_KEY, MAP_VALUE, Part, SOME, escaped, joined};
 

@@ -4,7 +4,7 @@
 //! The rules are a tree of parts with the shape of the type. The value of a part lists what was accepted there, so
 //! whatever was not tried counts as refused.
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::Verdict;
 use super::describer::FLATTENED;

@@ -7,10 +7,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::tables::VALUE_BYTES_MAX;
-use starlings_runtime::service::{
-    Form, NAMED_FORM, ReadBack, Shape, StoreError, decode_kept, make_up_values,
+use starlings_runtime::internal::builder::NodeParts;
+use starlings_runtime::internal::services::{
+    Form, NAMED_FORM, NodeForServices, ReadBack, StoreError, decode_kept,
 };
-use starlings_runtime::{Incarnation, Node, NodeInstance, NodeParts};
+use starlings_runtime::internal::simulator::{Shape, make_up_values};
+use starlings_runtime::{Incarnation, Node, NodeInstance};
 use tokio::runtime::{Builder, Runtime};
 
 use super::describer::{Encoding, describe, describe_raw};

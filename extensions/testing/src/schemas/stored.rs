@@ -4,7 +4,7 @@
 //! same bytes: a failure breaks the upgrade, and another value is judged by `reading`. The entry also has the `rules` of the
 //! last accepted build, which show whether that build can read what a later one writes.
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::describer::Encoding;
 use super::difference::{Extent, differences};

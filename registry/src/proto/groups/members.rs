@@ -4,7 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::names::PidForNames;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::serials::Serials;

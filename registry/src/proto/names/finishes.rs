@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::{Fact, News, Outbox, State};
 use crate::key::Key;

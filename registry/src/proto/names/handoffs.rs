@@ -28,8 +28,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{CAST_WAIT_MAX, Encoded, RetryPolicy};
+use starlings_runtime::internal::hosting::{CAST_WAIT_MAX, Encoded};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::publishers::Publishers;

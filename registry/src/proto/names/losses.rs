@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_replication::proto::SessionLoss;
 use starlings_runtime::NodeInstance;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::wire::Presence;
 

@@ -13,7 +13,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use starlings_runtime::service::Changes;
+use starlings_runtime::internal::hosting::Changes;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::claims::{Claims, Owner, Rank};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use starlings_replication::proto::subscriptions::{Subscription, Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use crate::key::Key;
 use crate::proto::groups::TooManyMonitors;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use starlings_replication::proto::facts::Home;
 use starlings_runtime::NodeInstance;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use crate::key::Key;
 

@@ -10,7 +10,7 @@ use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
 use starlings_replication::proto::feed::CHANGES_AHEAD;
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
-use starlings_runtime::service::Ahead;
+use starlings_runtime::internal::services::{Ahead, PidForServices};
 use starlings_runtime::{AnyPid, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, OutputOf, Random};
 

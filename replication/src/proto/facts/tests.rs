@@ -6,9 +6,8 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::{COPY_BYTES_MAX, Changed, FACTS_BYTES_MAX, Facts, Outbox, SLICE, TooManyFacts};
-use crate::proto::batch;
 use crate::proto::feed::CHANGES_AHEAD;
-use crate::proto::{Input, Output};
+use crate::proto::{Input, Output, batch};
 
 const NOW: Duration = Duration::ZERO;
 

@@ -1,7 +1,7 @@
 //! Tracks the total size of one node's facts.
 
 use serde::Serialize;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 /// Facts whose encoded key and value have at most this many bytes are limited only by their number. Typical facts
 /// therefore take no memory here, and a node that has reached its limit with large facts can still publish the age of its

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 use super::*;
 

@@ -14,9 +14,9 @@ pub(super) fn context() -> Ident {
 }
 
 /// Generates the statement that precedes the handler of a cast or a call, if that may change the actor's state.
-pub(super) fn note_change(function: &Function) -> Option<TokenStream> {
+pub(super) fn note_change(rt: &syn::Path, function: &Function) -> Option<TokenStream> {
     let cx = context();
-    function.may_change.then(|| quote!(#cx.note_changing_message();))
+    function.may_change.then(|| quote!(#rt::generated::note_changing_message(#cx);))
 }
 
 /// Generates the call of a function whose error, of any type, makes the actor exit. The converted return value is
@@ -39,9 +39,9 @@ pub(super) fn outcome_of(
     let taken = quote_spanned!(at=> #kind.take(#returned));
     quote! {
         {
-            use #rt::returned::{HasCauses as _, HasNone as _, HasReason as _, HasText as _};
+            use #rt::generated::returned::{HasCauses as _, HasNone as _, HasReason as _, HasText as _};
             let #returned = #call;
-            let #kind = (&&&&#rt::returned::Returned(&#returned)).how_returned();
+            let #kind = (&&&&#rt::generated::returned::Returned(&#returned)).how_returned();
             #take(#taken)
         }
     }

@@ -21,8 +21,7 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for Handler { function, guard } in handlers {
         let hash = name_hash(&function.ident);
-        let declared =
-            quote_spanned!(function.span()=> <dyn #interface as #rt::interfaces::Declares<#hash>>);
+        let declared = quote_spanned!(function.span()=> <dyn #interface as #rt::generated::interfaces::Declares<#hash>>);
         functions.push(trait_function(written, function, &declared));
         if function.defers_reply() {
             deferring.push(quote!(#declared::INDEX));
@@ -52,7 +51,7 @@ pub(crate) fn implementation(written: &Implementation) -> TokenStream {
 
         #[automatically_derived]
         #[allow(unused_qualifications, reason = "the paths are generated")]
-        impl #generics #rt::interfaces::Handles<dyn #interface> for #ty #bounds {
+        impl #generics #rt::generated::interfaces::Handles<dyn #interface> for #ty #bounds {
             const DEFERRING: &'static [usize] = &[#(#deferring),*];
             const ARE_PLAIN: bool = #are_plain;
             const GUARDED: &'static [usize] = &[#(#guarded),*];
@@ -80,10 +79,10 @@ fn trait_function(
         let finish =
             if function.borrows_items() { quote!(__starlings_items.finish();) } else { quote!() };
         quote! {
-            let __starlings_stream: #rt::interfaces::StreamReply<#item> = __starlings_responder;
+            let __starlings_stream: #rt::generated::interfaces::StreamReply<#item> = __starlings_responder;
             let mut __starlings_reply = __starlings_stream.reply;
             #cx.defer(&mut __starlings_reply);
-            let (__starlings_items, __starlings_open) = #cx.open_stream(__starlings_reply, __starlings_stream.encode);
+            let (__starlings_items, __starlings_open) = #rt::generated::open_stream(#cx, __starlings_reply, __starlings_stream.encode);
             let __starlings_outcome = #outcome;
             #finish
             __starlings_open.finish(__starlings_outcome);
@@ -98,7 +97,7 @@ fn trait_function(
     } else {
         respond(rt, function, &call)
     };
-    let note_change = note_change(function);
+    let note_change = note_change(rt, function);
     quote! {
         #[inline]
         async fn #name(
@@ -123,15 +122,15 @@ fn respond(rt: &Path, function: &Function, call: &TokenStream) -> TokenStream {
     let run = quote!(let #value = #call;);
     let (awaited, in_turn) = if function.is_async { (run, quote!()) } else { (quote!(), run) };
     quote! {
-        use #rt::returned::PlainReply as _;
+        use #rt::generated::returned::PlainReply as _;
         #awaited
-        #rt::interfaces::Respond::respond(
+        #rt::generated::interfaces::Respond::respond(
             __starlings_responder,
             __starlings_actor,
             #cx,
             |__starlings_actor, #cx| { #in_turn #value },
             #may_change,
-            |#value| #rt::returned::Replied(#value).is_error_reply(),
+            |#value| #rt::generated::returned::Replied(#value).is_error_reply(),
             |#value| #converted,
         )
     }

@@ -35,7 +35,7 @@ pub(super) fn listed(actor: &Actor) -> Vec<Listed<'_>> {
         }
 
         let proxy = quote!(<<dyn #path as #rt::Referent>::Actor as #rt::Actor>);
-        let handles = quote!(<Self as #rt::interfaces::Handles<dyn #path>>);
+        let handles = quote!(<Self as #rt::generated::interfaces::Handles<dyn #path>>);
         let next = quote!(#first + #proxy::METHOD_NAMES.len());
         all.push(Listed { path, variant: name, proxy, handles, first });
         first = next;
@@ -67,11 +67,11 @@ pub(super) fn constant(actor: &Actor) -> Option<TokenStream> {
     actor.options.implements.first()?;
     let rt = &actor.options.runtime;
     let entries = listed(actor).into_iter().map(|Listed { path, first, .. }| {
-        quote!(#rt::interfaces::Implementation::of::<Self, dyn #path>(#first))
+        quote!(#rt::generated::interfaces::Implementation::of::<Self, dyn #path>(#first))
     });
     let checks = if has_generic_interface(actor) { name_checks(actor) } else { quote!() };
     Some(quote! {
-        const INTERFACES: &'static [#rt::interfaces::Implementation] = { #checks &[#(#entries),*] };
+        const INTERFACES: &'static [#rt::generated::interfaces::Implementation] = { #checks &[#(#entries),*] };
     })
 }
 
@@ -136,13 +136,13 @@ fn answers(actor: &Actor) -> TokenStream {
     let (rt, ty, cx) = (&actor.options.runtime, &actor.ty, context());
     let (generics, _, bounds) = actor.block.generics.split_for_impl();
     if !actor.options.is_durable {
-        return quote!(#[automatically_derived] impl #generics #rt::interfaces::Answers for #ty #bounds {});
+        return quote!(#[automatically_derived] impl #generics #rt::generated::interfaces::Answers for #ty #bounds {});
     }
 
     let help = "the handlers of a durable actor must not be async, take a Reply, stream or have a guard, because each is one \
                 transaction: change those in its impl of this trait";
     let checks = actor.options.implements.iter().map(|path| {
-        let are_plain = quote!(<#ty as #rt::interfaces::Handles<dyn #path>>::ARE_PLAIN);
+        let are_plain = quote!(<#ty as #rt::generated::interfaces::Handles<dyn #path>>::ARE_PLAIN);
         quote_spanned!(path.span()=> ::core::assert!(#are_plain, #help);)
     });
     let (durable, reply) = (actor.options.durable(), durable::reply());
@@ -150,7 +150,7 @@ fn answers(actor: &Actor) -> TokenStream {
         const _: () = { #(#checks)* };
 
         #[automatically_derived]
-        impl #rt::interfaces::Answers for #ty {
+        impl #rt::generated::interfaces::Answers for #ty {
             fn answer<__StarlingsReply>(
                 &mut self,
                 #cx: &mut #rt::Cx<Self>,
@@ -159,14 +159,14 @@ fn answers(actor: &Actor) -> TokenStream {
                 __starlings_is_error: impl ::core::ops::FnOnce(&__StarlingsReply) -> bool,
                 __starlings_reply: #rt::Reply<__StarlingsReply>,
             ) {
-                let __starlings_turn = #rt::service::HoldingEffects::begin();
+                let __starlings_turn = #rt::generated::HoldingEffects::begin();
                 let __starlings_value = __starlings_handler(self, #cx);
                 #durable::generated::decline_if(#cx, __starlings_is_error(&__starlings_value));
                 let __starlings_receipt = #durable::generated::Receipt::Call;
                 let __starlings_value =
                     #durable::generated::end_turn(__starlings_turn, self, #cx, __starlings_may_change, __starlings_receipt)
                         .map(|()| __starlings_value);
-                #cx.before_answer();
+                #rt::generated::before_answer(#cx);
                 #reply
             }
         }
@@ -185,11 +185,11 @@ fn name_checks(actor: &Actor) -> TokenStream {
     let mut checks = TokenStream::new();
     for path in &actor.options.implements {
         let Some(ident) = path.segments.last().map(|last| &last.ident) else { continue };
-        let name = quote!(<dyn #path as #rt::interfaces::Named>::NAME);
+        let name = quote!(<dyn #path as #rt::generated::interfaces::Named>::NAME);
         for (other, other_name) in &earlier {
             let help =
                 format!("`{other}` and `{ident}` must have different names in #[actor(name = ..)]");
-            let collide = quote!(#rt::interfaces::names_collide(#name, #other_name));
+            let collide = quote!(#rt::generated::interfaces::names_collide(#name, #other_name));
             checks.extend(quote_spanned!(path.span()=> ::core::assert!(!#collide, #help);));
         }
         earlier.push((ident.clone(), name));

@@ -77,8 +77,8 @@ fn definition(item: &ItemTrait, proxy: &Actor) -> TokenStream {
 fn responder_type(proxy: &Actor, method: &Method) -> TokenStream {
     let rt = &proxy.options.runtime;
     match (&method.kind, method.function.item()) {
-        (Kind::Cast, _) => quote!(#rt::interfaces::NoReply),
-        (Kind::Call(_), Some(item)) => quote!(#rt::interfaces::StreamReply<#item>),
+        (Kind::Cast, _) => quote!(#rt::generated::interfaces::NoReply),
+        (Kind::Call(_), Some(item)) => quote!(#rt::generated::interfaces::StreamReply<#item>),
         (Kind::Call(reply), None) => quote!(#rt::Reply<#reply>),
     }
 }
@@ -88,13 +88,13 @@ fn arm(proxy: &Actor, method: &Method) -> TokenStream {
     let (rt, cx, interface) = (&proxy.options.runtime, context(), &proxy.proxy_for);
     let function = &method.function;
     let responder = match (&method.kind, function.item()) {
-        (Kind::Cast, _) => quote!(#rt::interfaces::NoReply),
+        (Kind::Cast, _) => quote!(#rt::generated::interfaces::NoReply),
         (Kind::Call(_), None) => quote!(__starlings_reply),
         (Kind::Call(_), Some(item)) => {
             let encode = codec::item_encoder(proxy, method, item);
             quote!({
-                let __starlings_is_positional = __starlings_reply.is_positional();
-                #rt::interfaces::StreamReply::<#item> { reply: __starlings_reply, encode: #encode }
+                let __starlings_is_positional = #rt::generated::is_call_positional(&__starlings_reply);
+                #rt::generated::interfaces::StreamReply::<#item> { reply: __starlings_reply, encode: #encode }
             })
         }
     };
@@ -115,7 +115,7 @@ fn object_impls(proxy: &Actor) -> TokenStream {
         let (hash, responder) = (name_hash(&method.function.ident), responder_type(proxy, method));
         quote! {
             #[automatically_derived]
-            impl #generics #rt::interfaces::Declares<#hash> for dyn #interface #bounds {
+            impl #generics #rt::generated::interfaces::Declares<#hash> for dyn #interface #bounds {
                 const INDEX: usize = #index;
                 type Responder = #responder;
             }
@@ -128,7 +128,7 @@ fn object_impls(proxy: &Actor) -> TokenStream {
         }
 
         #[automatically_derived]
-        impl #generics #rt::interfaces::Named for dyn #interface #bounds {
+        impl #generics #rt::generated::interfaces::Named for dyn #interface #bounds {
             const NAME: &'static str = #name;
         }
 
@@ -214,7 +214,7 @@ fn methods_of_implementers(proxy: &Actor) -> TokenStream {
     };
     let (of_pid, of_ref) = (with_actor(quote!()), with_actor(quote!(#rt::Referable +)));
 
-    let target = quote!(::core::convert::AsRef::<#rt::Target>::as_ref(&**self));
+    let target = quote!(::core::convert::AsRef::<#rt::generated::Target>::as_ref(&**self));
     let (mut declared, mut by_pid, mut by_ref) = (Vec::new(), Vec::new(), Vec::new());
     for method in &proxy.methods {
         let Function { ident, docs, .. } = &method.function;

@@ -119,7 +119,7 @@ pub(super) fn call_items(actor: &Actor) -> TokenStream {
         }
 
         #[inline]
-        fn reply_of(__starlings_message: &mut Self::Message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
+        fn reply_of(__starlings_message: &mut Self::Message) -> ::core::option::Option<&mut dyn #rt::generated::AnyReply> {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match __starlings_message {
                 #(#message::#calls { reply: __starlings_reply, .. } => ::core::option::Option::Some(__starlings_reply),)*

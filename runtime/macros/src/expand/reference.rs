@@ -30,7 +30,7 @@ pub(super) fn methods(actor: &Actor) -> TokenStream {
     quote! {
         #[doc = #doc]
         #[allow(unreachable_pub, unnameable_types, private_bounds, dead_code, reason = "`pub` even if the actor is private")]
-        pub struct #name #generics (#rt::Target, ::core::marker::PhantomData<fn() -> #ty>) #bounds;
+        pub struct #name #generics (#rt::generated::Target, ::core::marker::PhantomData<fn() -> #ty>) #bounds;
 
         #[allow(
             missing_docs, unreachable_pub, private_interfaces, private_bounds, dead_code, clippy::all,
@@ -52,17 +52,17 @@ pub(super) fn methods(actor: &Actor) -> TokenStream {
         }
 
         #[automatically_derived]
-        impl #generics ::core::convert::From<#rt::Target> for #name #arguments #bounds {
+        impl #generics ::core::convert::From<#rt::generated::Target> for #name #arguments #bounds {
             #[inline]
-            fn from(__starlings_target: #rt::Target) -> Self {
+            fn from(__starlings_target: #rt::generated::Target) -> Self {
                 Self(__starlings_target, ::core::marker::PhantomData)
             }
         }
 
         #[automatically_derived]
-        impl #generics ::core::convert::AsRef<#rt::Target> for #name #arguments #bounds {
+        impl #generics ::core::convert::AsRef<#rt::generated::Target> for #name #arguments #bounds {
             #[inline]
-            fn as_ref(&self) -> &#rt::Target {
+            fn as_ref(&self) -> &#rt::generated::Target {
                 &self.0
             }
         }

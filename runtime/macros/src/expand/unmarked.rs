@@ -16,7 +16,7 @@ pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
         quote! {
             pub fn #ident<R #(, #types)*>(&self #(, _: #types)*) -> ::core::future::Ready<::core::result::Result<R, #rt::CallError>>
             where
-                for<'a> &'a Self: #rt::IsMessage,
+                for<'a> &'a Self: #rt::generated::IsMessage,
             {
                 ::core::unreachable!()
             }

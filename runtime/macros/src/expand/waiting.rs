@@ -38,7 +38,7 @@ pub(super) fn casts(actor: &Actor) -> Option<TokenStream> {
             unreachable_pub, unnameable_types, private_bounds, dead_code, missing_debug_implementations,
             reason = "`pub` even if the actor is private"
         )]
-        pub struct #name #borrowing (#rt::CastTo<'__starlings, #ty>) #bounds;
+        pub struct #name #borrowing (#rt::generated::CastTo<'__starlings, #ty>) #bounds;
 
         #[allow(
             missing_docs, unreachable_pub, private_interfaces, private_bounds, dead_code, clippy::all,
@@ -54,7 +54,7 @@ pub(super) fn casts(actor: &Actor) -> Option<TokenStream> {
             type Waiting<'__starlings> = #name #arguments;
 
             #[inline]
-            fn waiting(__starlings_to: #rt::CastTo<'_, Self>) -> Self::Waiting<'_> {
+            fn waiting(__starlings_to: #rt::generated::CastTo<'_, Self>) -> Self::Waiting<'_> {
                 #name(__starlings_to)
             }
         }

@@ -172,7 +172,7 @@ fn erase<A: Actor, T: Send + 'static>(
         if let Some(gate) = cx.any_gate() {
             gate.note_continuation();
         }
-        cx.note_own_change();
+        cx.activity().note_own_change();
         A::__starlings_turn(actor, cx, |actor, cx| resume(actor, output, cx))
     })
 }

@@ -103,54 +103,50 @@ struct Ending {
 type NotifyEnd = Box<dyn FnOnce(End) + Send>;
 
 /// Keeps a stream open while its method runs. If this is dropped without [`OpenStream::finish`], the actor is exiting.
-#[doc(hidden)]
 pub struct OpenStream {
     ending: Arc<Ending>,
     has_method_returned: bool,
 }
 
-impl<A: Actor> Cx<A> {
-    /// Answers a streaming call, and returns the parameter for its method. The macro's code calls this.
-    #[doc(hidden)]
-    pub fn open_stream<T: Send + 'static>(
-        &mut self,
-        reply: Reply<ItemStream<T>>,
-        encode: Option<Encode<T>>,
-    ) -> (Items<T>, OpenStream) {
-        let mut owed = Reply::nowhere();
-        let flow = Arc::default();
-        let pending = self.common.deferred().add_stream(&flow);
-        owed.mark_deferred(pending, self.busy_with_reply());
-        let (sink, rest, end): (_, _, NotifyEnd) =
-            if let Some((call, encode)) = reply.remote_call().zip(encode) {
-                let (source, export) = Source::open(call, owed);
-                let ended = Arc::clone(&source);
-                let sink = Sink::Remote { source, encode, scratch: Mutex::default() };
-                (sink, Rest::Exported(export), Box::new(move |end| ended.end(end)))
-            } else {
-                let ((sender, items), (ended, end)) =
-                    (mpsc::channel(LOCAL_BURST_MAX), oneshot::channel());
-                let owed = Arc::new(Mutex::new(Some(owed)));
-                let released = Arc::downgrade(&owed);
-                let notify = move |end| {
-                    send_answer(ended, end);
-                    drop(released.upgrade().and_then(|owed| owed.lock().take()));
-                };
-                (Sink::Local(sender), Rest::Local { items, end, _owed: owed }, Box::new(notify))
-            };
-        reply.send(ItemStream::of(rest));
-        let (end, actor, gate) = (Mutex::new(Some(end)), self.cell(), self.any_gate());
-        let ending = Arc::new(Ending {
-            end,
-            actor,
-            gate,
-            is_finished: false.into(),
-            was_full: false.into(),
-            flow,
-        });
-        let items = Items { sink, ending: Arc::clone(&ending) };
-        (items, OpenStream { ending, has_method_returned: false })
-    }
+/// Answers a streaming call, and returns the parameter for its method. The macro's code calls this.
+pub fn open_stream<A: Actor, T: Send + 'static>(
+    cx: &mut Cx<A>,
+    reply: Reply<ItemStream<T>>,
+    encode: Option<Encode<T>>,
+) -> (Items<T>, OpenStream) {
+    let mut owed = Reply::nowhere();
+    let flow = Arc::default();
+    let pending = cx.common.deferred().add_stream(&flow);
+    owed.mark_deferred(pending, cx.busy_with_reply());
+    let (sink, rest, end): (_, _, NotifyEnd) = if let Some((call, encode)) =
+        reply.remote_call().zip(encode)
+    {
+        let (source, export) = Source::open(call, owed);
+        let ended = Arc::clone(&source);
+        let sink = Sink::Remote { source, encode, scratch: Mutex::default() };
+        (sink, Rest::Exported(export), Box::new(move |end| ended.end(end)))
+    } else {
+        let ((sender, items), (ended, end)) = (mpsc::channel(LOCAL_BURST_MAX), oneshot::channel());
+        let owed = Arc::new(Mutex::new(Some(owed)));
+        let released = Arc::downgrade(&owed);
+        let notify = move |end| {
+            send_answer(ended, end);
+            drop(released.upgrade().and_then(|owed| owed.lock().take()));
+        };
+        (Sink::Local(sender), Rest::Local { items, end, _owed: owed }, Box::new(notify))
+    };
+    reply.send(ItemStream::of(rest));
+    let (end, actor, gate) = (Mutex::new(Some(end)), cx.cell(), cx.any_gate());
+    let ending = Arc::new(Ending {
+        end,
+        actor,
+        gate,
+        is_finished: false.into(),
+        was_full: false.into(),
+        flow,
+    });
+    let items = Items { sink, ending: Arc::clone(&ending) };
+    (items, OpenStream { ending, has_method_returned: false })
 }
 
 impl<T> Items<T> {

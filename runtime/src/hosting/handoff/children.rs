@@ -27,9 +27,8 @@ impl Node {
     }
 
     /// Whether a local actor owns children, or is linked to actors that it may have spawned, on any node.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_children(&self, pid: &AnyPid) -> bool {
+    pub(crate) fn has_children(&self, pid: &AnyPid) -> bool {
         let Some(cell) = self.cell_of(pid) else { return false };
         let supervisor = self.supervisor_owned_by(pid);
         if supervisor.as_ref().is_some_and(|own| self.ports().supervisors.has_children(self, own)) {

@@ -28,7 +28,6 @@ impl Handoff {
     }
 
     /// Whether a supervised or keyed instance that has exited has finished its work.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_finished(&self) -> bool {
         self.state.lock().has_finished
@@ -176,9 +175,8 @@ impl Handoff {
 
 impl Node {
     /// Whether a local instance has lost its name or its shard in a conflict.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_lost_conflict(&self, instance: &AnyPid) -> bool {
+    pub(crate) fn has_lost_conflict(&self, instance: &AnyPid) -> bool {
         let handoff = self.cell_of(instance).and_then(|cell| cell.core().handoff());
         handoff.is_some_and(|handoff| handoff.state.lock().is_superseded)
     }

@@ -56,9 +56,8 @@ impl RequestEnd {
 impl Node {
     /// Whether the shutdown has begun, and the program's requests, which may need new jobs, actors or functions, have finished.
     /// From the phase `latest` on, requests no longer count.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_past_requests(&self, latest: Phase) -> bool {
+    pub(crate) fn is_past_requests(&self, latest: Phase) -> bool {
         self.is_leaving()
             && (self.0.requests.under_way.is_closed() || self.0.progress.has_reached(latest))
     }
@@ -68,8 +67,7 @@ impl Node {
     ///
     /// Call it when the program's server is to stop, which would otherwise wait for its streaming responses forever. It is the
     /// first phase of a shutdown, but does not begin one, and [`Node::shutdown`] does not run it. Further calls do nothing.
-    #[doc(hidden)]
-    pub fn end_requests(&self) {
+    pub(crate) fn end_requests(&self) {
         self.0.requests.have_ended.store(true, Ordering::SeqCst);
         self.0.requests.on_end.notify_waiters();
     }

@@ -17,37 +17,32 @@ pub(crate) type Limit = fn(&Schedule) -> Option<Duration>;
 impl Node {
     /// Sets the deadline of a shutdown that may begin later, so that the work before it shares its time. Only
     /// [`Node::shutdown_within`] enforces a deadline.
-    #[doc(hidden)]
-    pub fn limit_shutdown(&self, time: Duration) {
+    pub(crate) fn limit_shutdown(&self, time: Duration) {
         self.change_schedule(Input::Limited(time));
     }
 
     /// Returns the time until the shutdown kills the remaining actors, if it has a deadline.
-    #[doc(hidden)]
     #[must_use]
-    pub fn time_to_kill(&self) -> Option<Duration> {
+    pub(crate) fn time_to_kill(&self) -> Option<Duration> {
         self.time_until(Schedule::deadline)
     }
 
     /// Returns the time until the reserve of the shutdown begins. Without a deadline, this is `Duration::MAX`.
-    #[doc(hidden)]
     #[must_use]
-    pub fn work_time_left(&self) -> Duration {
+    pub(crate) fn work_time_left(&self) -> Duration {
         self.time_until(Schedule::reserve).unwrap_or(Duration::MAX)
     }
 
     /// Returns how much of the `wanted` time a step may take that must also work within the reserve: at most half of the time
     /// that is left.
-    #[doc(hidden)]
     #[must_use]
-    pub fn grace_period(&self, wanted: Duration) -> Duration {
+    pub(crate) fn grace_period(&self, wanted: Duration) -> Duration {
         self.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
     }
 
     /// Returns the time that was given to `drain_within`, or else the default for a shutdown without a deadline.
-    #[doc(hidden)]
     #[must_use]
-    pub fn drain_time(&self) -> Duration {
+    pub(crate) fn drain_time(&self) -> Duration {
         self.0.drain_time.unwrap_or(DRAIN_DEFAULT)
     }
 

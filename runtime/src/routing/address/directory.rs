@@ -94,8 +94,7 @@ impl Routing {
 
 impl Node {
     /// Returns the routers of a namespace. `locator` is called if this node has none for the actor type yet.
-    #[doc(hidden)]
-    pub fn address_space<A: Actor>(
+    pub(crate) fn address_space<A: Actor>(
         &self,
         namespace: Namespace,
         locator: impl FnOnce() -> Arc<dyn Locator>,

@@ -1,5 +1,7 @@
 //! Calls with an idempotency key.
 
+use starlings_runtime::internal::inspection::NodeForInspection;
+
 use super::*;
 
 /// Retries a transfer of 10 until it is answered.

@@ -17,6 +17,7 @@ use starlings::NodeBuilder;
 use starlings::keyed::{CheckpointError, Kind};
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, seeds};
+use starlings_runtime::internal::hosting::CxForHosting;
 use starlings_testing::World;
 use tokio::time::sleep;
 

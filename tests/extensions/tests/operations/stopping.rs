@@ -27,6 +27,7 @@ use starlings::actors::Items;
 use starlings::prelude::*;
 use starlings_fixtures::world::{mesh, start_with};
 use starlings_fixtures::{ms, secs, simulate, supervise};
+use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

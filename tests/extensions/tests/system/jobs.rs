@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::company::Company;

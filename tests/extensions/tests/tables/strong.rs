@@ -13,6 +13,7 @@ use starlings_fixtures::world::{cut_off, heal, start_tables, three_voters};
 use starlings_fixtures::{
     DEADLINE, Idle, IdleMethods as _, alone_with_tables, assert_fails, simulate,
 };
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 // promise: name.strong: A child with `strong_name` does not start on a node without a quorum. `whereis_strong` can be

@@ -8,6 +8,8 @@ use starlings::prelude::*;
 use starlings::{TaskDone, until};
 use starlings_fixtures::{DEADLINE, alone_with_tables};
 use starlings_pubsub::prelude::*;
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{sleep, timeout};
 
 /// Opens one stream of each kind.

@@ -1,8 +1,8 @@
 //! Seeds in the named encoding.
 
 use serde_bytes::ByteBuf;
-use starlings_runtime::fuzzing::named;
-use starlings_runtime::service::encode_named;
+use starlings_runtime::internal::fuzzing::named;
+use starlings_runtime::internal::services::encode_named;
 
 use super::encoded;
 use crate::targets::named::{

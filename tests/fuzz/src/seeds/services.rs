@@ -14,7 +14,7 @@ use starlings_replication::proto::feed::{Feed, HAVE};
 use starlings_replication::proto::readers::Have;
 use starlings_replication::proto::{Input, Machine as _, Output};
 use starlings_runtime::NodeInstance;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use super::encoded;
 use crate::joined;

@@ -6,8 +6,10 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
-use starlings_runtime::fuzzing::named::{self, find_evolving, take_argument, take_evolving};
-use starlings_runtime::service::{NAMED_FORM, decode_kept, encode_named};
+use starlings_runtime::internal::fuzzing::named::{
+    self, find_evolving, take_argument, take_evolving,
+};
+use starlings_runtime::internal::services::{NAMED_FORM, decode_kept, encode_named};
 
 /// A type with the serde attributes that need field names.
 #[derive(Debug, Serialize, Deserialize)]

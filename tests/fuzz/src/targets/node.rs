@@ -3,10 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
+use starlings_runtime::internal::transport::{
+    Outlet, OutletError, SessionInfo, SessionIngress, Urgency,
+};
 use starlings_runtime::{
-    Actor, AnyPid, BoxFuture, Cx, Down, DownReason, Envelope, Exit, LaneKey, MethodKey, Node,
-    NodeParts, Outlet, OutletError, Pid, Placement, RemoteFunction, SessionInfo, SessionIngress,
-    Supervisor, Urgency, WireError, actor, method_key, remote, spec_on,
+    Actor, AnyPid, BoxFuture, Cx, Down, DownReason, Envelope, Exit, LaneKey, MethodKey, Node, Pid,
+    Placement, RemoteFunction, Supervisor, WireError, actor, method_key, remote, spec_on,
 };
 use tokio::runtime::{Builder, Runtime};
 

@@ -11,6 +11,7 @@ use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::Machine as _;
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::directory::Directory;
+use starlings_runtime::internal::services::PidForServices;
 
 use super::story::{Lives, Story, home};
 

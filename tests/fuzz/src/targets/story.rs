@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
 use starlings_replication::proto::{Input, Machine, Output, batch};
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::handshake::instance;

@@ -1,4 +1,5 @@
-use starlings_runtime::{NodeParts, actor};
+use starlings_runtime::actor;
+use starlings_runtime::internal::builder::NodeParts;
 
 struct Counter;
 

@@ -15,6 +15,7 @@ use starlings_fixtures::DEADLINE;
 use starlings_replication::proto::batch;
 use starlings_replication::{Services, ask};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::internal::builder::NodeForBuilder;
 
 mod player;
 mod recorder;

@@ -9,6 +9,7 @@ use starlings_conformance::{Link, Relay};
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::common::{Log, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored, tally};
 use crate::servers::{PASSWORD, PostgresServer, Process, free_address, url};

@@ -9,6 +9,7 @@ use starlings::store::Store;
 use starlings_fixtures::{DEADLINE, log_to};
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::servers::Process;
 

@@ -6,6 +6,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

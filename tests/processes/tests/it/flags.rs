@@ -13,6 +13,7 @@ use starlings_fixtures::{connect, on_all};
 use starlings_replication::proto::facts::Facts;
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Holding, Reports};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{NodeInstance, StartChildError};
 
 /// How many times a flag was set, and whether it is on. The greater setting wins. This is a wire type, and must not

@@ -9,6 +9,7 @@ use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_fixtures::{DEADLINE, Fallible, secs, supervise};
 use starlings_jobs::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 
 const QUEUE: &str = "work";
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use starlings::prelude::*;
 use starlings_fixtures::free_address;
 use starlings_observer::Observer;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::diagnosed::{KIND, Till, host_tills};
 use crate::programs::Process;
@@ -75,7 +76,7 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
         node.keyed::<Till>(KIND).get("one").total().await.unwrap();
     }
     // The series of errors exist only after the first one.
-    let error = starlings_runtime::service::Problem::error("Example", "a test", &"");
+    let error = starlings_runtime::internal::services::Problem::error("Example", "a test", &"");
     node.report_problem(error);
     let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
     let metrics = observing.metrics().await;

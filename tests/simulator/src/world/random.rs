@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 /// A seeded stream of numbers.
 #[derive(Debug, Clone)]

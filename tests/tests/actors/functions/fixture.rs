@@ -4,9 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::internal::transport::{
+    Outlet, OutletError, SessionInfo, SessionIngress, Urgency,
+};
 use starlings_runtime::{
-    AnyPid, BoxFuture, Cx, DownReason, Envelope, LaneKey, MonitorRef, Node, NodeId, Outlet,
-    OutletError, Pid, Result, SessionInfo, SessionIngress, Urgency, WireError, actor, remote,
+    AnyPid, BoxFuture, Cx, DownReason, Envelope, LaneKey, MonitorRef, Node, NodeId, Pid, Result,
+    WireError, actor, remote,
 };
 
 use crate::fixture::{Counter, CounterMethods as _, Picky, empty_parts};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ExitReason, Pid};
 
 use super::{Log, LogMessage, LogMethods, Pair};

@@ -7,7 +7,7 @@ use starlings::prelude::*;
 use starlings::{NameError, NamesError};
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{on_all, secs, simulate};
-use starlings_runtime::service::Topic;
+use starlings_runtime::internal::services::{NodeForServices, Topic};
 use tokio::time::sleep;
 
 use super::{LeaderMethods as _, NAME, has_name, leader};

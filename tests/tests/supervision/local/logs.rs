@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     ExitReason, OnConflict, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec, spec_on,
 };

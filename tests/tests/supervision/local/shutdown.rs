@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Carrier, ExitReason, Node, Shutdown, Supervisor};
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::transport::Carrier;
+use starlings_runtime::{ExitReason, Node, Shutdown, Supervisor};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

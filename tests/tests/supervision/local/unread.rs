@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     Backoff, ChildSpec, ChildState, ExitReason, Node, Pid, Shutdown, Supervisor,
     SupervisorMethods as _, SupervisorSpec,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::Incarnation;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::SOCKET_ERROR_PAUSE;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::SOCKET_ERROR_PAUSE;
 use starlings_transport::Seal;
 use starlings_transport::arrivals::{Arrivals, Place};
 use starlings_transport::proto::places::Room;

@@ -33,8 +33,8 @@ use core::net::{IpAddr, SocketAddr};
 use std::ops::Bound;
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 
 #[cfg(test)]

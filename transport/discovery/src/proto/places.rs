@@ -15,8 +15,8 @@ use core::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::RetryPolicy;
 
 /// Most addresses that are probed concurrently.
 const PROBES_MAX: usize = 16;

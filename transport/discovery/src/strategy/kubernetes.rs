@@ -22,7 +22,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::outlasts;
+use starlings_runtime::internal::services::outlasts;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Incarnation, NodeId, NodeInstance};
 use starlings_transport::Seal;
 use tokio::net::UdpSocket;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::{DiscoveryStrategy, Dns, Hosts, Machine, Multicast};
 

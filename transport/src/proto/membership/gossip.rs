@@ -1,7 +1,7 @@
 //! The queue of updates to gossip. Updates that have been sent least often go first.
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::config::retransmits;
 use super::wire::{self, Update};

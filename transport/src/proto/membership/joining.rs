@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 /// The number of probe intervals for which a node waits for its seeds. It asks once in each, so one datagram may be lost.
 const INTERVALS: u32 = 2;

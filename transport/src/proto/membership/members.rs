@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::time::Duration;
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 use super::random::Random;

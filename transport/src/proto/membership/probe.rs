@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::State;

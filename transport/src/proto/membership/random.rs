@@ -1,6 +1,6 @@
 //! The randomness of one member: seeded, so that a run can be repeated.
 
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 /// A splitmix64 generator. It is not suitable for secrets.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::State;
 use super::events::Output;

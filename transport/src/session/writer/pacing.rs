@@ -3,8 +3,9 @@
 //! [`Batching`] waits before a write of short messages, so that more of them fit in. [`Pace`] yields between the writes of long
 //! messages, so that they do not delay short ones.
 
-use starlings_runtime::service::Platform;
-use starlings_runtime::{Last, Requeue};
+use starlings_runtime::Requeue;
+use starlings_runtime::internal::services::Platform;
+use starlings_runtime::internal::transport::{Last, RequeueForTransport};
 
 use super::fragments::Frame;
 use crate::session::Session;

@@ -4,7 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{BoxFuture, DownReason, Envelope, LaneKey, Urgency};
+use starlings_runtime::internal::transport::Urgency;
+use starlings_runtime::{BoxFuture, DownReason, Envelope, LaneKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use bytes::Bytes;
-use starlings_runtime::{DownReason, Envelope, LaneKey, Outlet, OutletError, Urgency};
+use starlings_runtime::internal::transport::{Outlet, OutletError, Urgency};
+use starlings_runtime::{DownReason, Envelope, LaneKey};
 
 use crate::TransportConfig;
 use crate::frame::ENVELOPE_BYTES_MAX;

@@ -4,8 +4,9 @@
 //! its own commits to that copy. A fetch never overlaps a write of this host, so it cannot bring a released key back.
 //! During a partition a shard has two hosts, so the records are also fetched again whenever a node connects.
 
-use starlings_runtime::ordered::{OrdMap, OrdSet};
-use starlings_runtime::service::{KeptChange, KeptRecords, STORAGE_ERROR_PAUSE};
+use starlings_runtime::internal::durable::{KeptChange, KeptRecords};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::services::STORAGE_ERROR_PAUSE;
 use starlings_runtime::{AnyPid, Cx, Node};
 use tokio::time::sleep;
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::hosting::{NodeForHosting, PidForHosting};
 use starlings_runtime::{AnyPid, Cx, ExitReason};
 use tokio::sync::oneshot;
 

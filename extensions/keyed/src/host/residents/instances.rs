@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::{Encoded, FinalExit, Handoff};
+use starlings_runtime::internal::hosting::{Encoded, FinalExit, Handoff, NodeForHosting};
 use starlings_runtime::{Cx, SpawnError};
 
 use super::recorder::{Author, Recorder};

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::internal::hosting::NodeForHosting;
+
 use crate::host::Host;
 use crate::host::table::Life;
 use crate::proto::Shard;

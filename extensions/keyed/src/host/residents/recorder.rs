@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::Node;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Encoded, Handoff};
+use starlings_runtime::internal::hosting::{Encoded, Handoff};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::roster::{Entries, Roster};
 use super::rounds::{Round, Rounds};

@@ -1,7 +1,7 @@
 //! How a host answers `start`, `stop` and `list`.
 
 use starlings_cache::CacheError;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::{Cx, Reply};
 
 use super::Roster;

@@ -9,7 +9,8 @@ use starlings_cache::{Cache, CacheEntry, CacheError, Confirm};
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::Node;
-use starlings_runtime::service::{Encoded, RECHECK_INTERVAL, outlasts};
+use starlings_runtime::internal::hosting::Encoded;
+use starlings_runtime::internal::services::{NodeForServices, RECHECK_INTERVAL, outlasts};
 use tokio::time::{Instant, timeout};
 
 use crate::checkpoint::report_failure;

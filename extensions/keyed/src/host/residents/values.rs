@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use starlings_registry::proto::names::Value;
-use starlings_runtime::service::{Encoded, Recipient};
+use starlings_runtime::internal::hosting::{DeadLetterReasonForHosting, Encoded, NodeForHosting};
+use starlings_runtime::internal::services::Recipient;
 use starlings_runtime::{Cx, DeadLetterReason, NodeInstance};
 
 use super::recorder::Recorder;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Problem, Topic};
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, Problem, Topic};
 use starlings_runtime::{Cx, Escaped};
 
 use crate::host::Host;

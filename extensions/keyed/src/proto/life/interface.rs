@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::Need;
+use starlings_runtime::internal::hosting::Need;
 use starlings_runtime::{AnyPid, ExitReason, NodeInstance};
 
 use super::{Instance, RemoteInstance, Removed};

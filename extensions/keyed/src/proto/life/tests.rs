@@ -1,6 +1,7 @@
 use std::collections::{BTreeMap, HashSet};
 
-use starlings_runtime::service::{Need, START_PAUSE};
+use starlings_runtime::internal::hosting::Need;
+use starlings_runtime::internal::services::START_PAUSE;
 use starlings_runtime::{Incarnation, SpawnError};
 
 use super::*;

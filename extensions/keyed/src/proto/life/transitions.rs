@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::{Need, START_PAUSE};
+use starlings_runtime::internal::hosting::Need;
+use starlings_runtime::internal::services::START_PAUSE;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{

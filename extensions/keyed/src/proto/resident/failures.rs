@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::ExitReason;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::hosting::ExitReasonForHosting;
+use starlings_runtime::internal::services::RetryPolicy;
 
 use super::Action;
 use super::wire::NotStarted;

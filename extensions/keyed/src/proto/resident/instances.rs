@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::{ExitReason, SpawnError};
 
 use super::rising::FINAL;

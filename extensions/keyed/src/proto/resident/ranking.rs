@@ -3,7 +3,7 @@
 //! A checkpoint, a state that is handed off, a finish and a running instance each have an [`Origin`], and all are compared by
 //! [`Origin::outranks`].
 
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use super::wire::{Origin, Run, Stored};
 use crate::proto::side::MissedClaim;

@@ -5,7 +5,7 @@
 //!
 //! Invariant: the other checkpoints of a run stay for as long as the roster refuses this one.
 
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use super::ranking::Checkpoints;
 use super::wire::Origin;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::NodeInstance;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use super::{Action, Incident, Lead, Origin, Run, ShardResidents, StartReason, View};
 use crate::proto::side::Rank;

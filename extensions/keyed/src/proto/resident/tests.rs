@@ -3,7 +3,7 @@ mod replica;
 
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::Incarnation;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 
 use super::failures::HEALTHY_AFTER;
 use super::warnings::is_lopsided;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 /// How long residents may be spread unevenly before that is a problem. Short-lived ones even out within a minute.
 const LOPSIDED_WAIT: Duration = Duration::from_secs(60);

@@ -13,7 +13,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::{Encoded, ExitReasonForHosting};
 use starlings_runtime::{ExitReason, NodeInstance, SpawnError};
 
 use crate::proto::side::{MissedClaim, Rank};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::INTRODUCTION_MAX;
+use starlings_runtime::internal::hosting::INTRODUCTION_MAX;
 
 use super::{Context, Shards};
 

@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use starlings_registry::proto::names;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::Turns;
+use starlings_runtime::internal::hosting::Turns;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::{Context, Entry, Phase, Shards, Status};

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, RELAY_REQUESTS_SINCE};
 use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, Random};
 

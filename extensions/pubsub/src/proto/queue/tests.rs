@@ -1,7 +1,7 @@
 //! One queue under overload.
 
 use bytes::Bytes;
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 use super::*;
 use crate::proto::name::Name;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::feed::{CHANGES, Span};
 use starlings_runtime::Incarnation;
-use starlings_runtime::service::splitmix64;
+use starlings_runtime::internal::services::splitmix64;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Reports a failed turn to the node's diagnostics.
 
-use starlings_runtime::service::Problem;
+use starlings_runtime::internal::services::Problem;
 use starlings_runtime::{CallError, report_error};
 
 use crate::state::instance::Instance;

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::encode;
 use starlings_replication::{Driver, Effects};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, ChildSpec, Node, NodeInstance, Reply};
 use tokio::time::{Instant, timeout_at};
 

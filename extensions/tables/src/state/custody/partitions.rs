@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeId;
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 /// For how many rounds a challenge must stay unanswered, and a host must stay lost before it is removed from the list. A node
 /// that is being cut off loses its peers within this time of each other.

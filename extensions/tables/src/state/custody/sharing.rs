@@ -1,7 +1,8 @@
 //! Whether other nodes have this node's store. A wrong answer can neither lose nor repeat a message.
 
 use parking_lot::Mutex;
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node, NodeInstance};
 
 use super::stores::Role;

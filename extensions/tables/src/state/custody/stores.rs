@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 /// In how many rounds in a row this node must lack the store while another host has it. After an outage of all nodes, they

@@ -1,7 +1,8 @@
 //! Takes one level of a MessagePack value apart, and puts it together again.
 
 use bytes::Bytes;
-use starlings_runtime::service::{NAMED_FORM, decode_kept, take_named};
+use starlings_runtime::internal::durable::take_named;
+use starlings_runtime::internal::services::{NAMED_FORM, decode_kept};
 
 /// An array, or a map whose keys are strings.
 #[derive(Clone, Default)]

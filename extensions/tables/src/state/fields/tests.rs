@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::{NAMED_FORM, decode_kept, encode_named};
+use starlings_runtime::internal::services::{NAMED_FORM, decode_kept, encode_named};
 
 use super::aliases::resolve;
 use super::container::{Container, Entry};

@@ -6,7 +6,7 @@
 //! [the later of two names wins](super::aliases).
 
 use bytes::Bytes;
-use starlings_runtime::ordered::OrdSet;
+use starlings_runtime::internal::ordered::OrdSet;
 
 use super::aliases::duplicate_in;
 use super::container::{Container, Entry, joined};

@@ -3,6 +3,7 @@
 use std::ops::{Bound, RangeBounds};
 
 use serde::de::DeserializeOwned;
+use starlings_runtime::internal::services::NodeForServices;
 
 use super::{SavedStates, join, split};
 use crate::database::{Database, PAGE_MAX, Purpose, first_write};

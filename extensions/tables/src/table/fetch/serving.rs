@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use starlings_replication::Driver;
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_runtime::Reply;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 

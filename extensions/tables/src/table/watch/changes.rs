@@ -15,8 +15,8 @@ use futures_core::{FusedStream, Stream};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::RequestEnd;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{NodeForServices, RequestEnd};
 use tokio::sync::mpsc;
 use tokio::task::coop::poll_proceed;
 

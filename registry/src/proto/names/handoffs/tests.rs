@@ -2,8 +2,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
-use starlings_runtime::ordered::OrdMap;
-use starlings_runtime::service::{Encoded, RetryPolicy, encode_kept};
+use starlings_runtime::internal::hosting::Encoded;
+use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::services::{RetryPolicy, encode_kept};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::super::{Fact, LEFT_BY, MISSED_BY, News, SIGHTED_BY, State};

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_testing::World;
 use tokio::time::sleep;
 

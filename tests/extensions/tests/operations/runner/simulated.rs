@@ -5,6 +5,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::{DEADLINE, ms, secs, seeds};
 use starlings_runner::StartError;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 use super::shop::{Printer, PrinterMethods as _, shop};

@@ -9,6 +9,7 @@ use starlings::prelude::*;
 use starlings::supervision::Shutdown;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
+use starlings_runtime::internal::builder::NodeForBuilder;
 use tokio::time::sleep;
 
 use super::{Desk, Stage, StageMethods as _, Tally, draining, time_of};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, secs};
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
+use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_testing::World;
 use tokio::time::sleep;
 

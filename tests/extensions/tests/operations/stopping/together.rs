@@ -8,6 +8,7 @@ use starlings::prelude::*;
 use starlings::supervision::ChildSpec;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
+use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_testing::World;
 use tokio::time::{sleep, timeout};
 

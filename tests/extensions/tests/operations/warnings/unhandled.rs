@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings_fixtures::paused;
+use starlings_runtime::internal::inspection::NodeForInspection;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::sleep;
 
 use super::Warnings;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use starlings::Node;
+use starlings_runtime::internal::services::NodeForServices;
 
 /// The most pending operations that are reported.
 const NAMED_MAX: usize = 20;

@@ -8,7 +8,9 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_replication::proto::Input;
 use starlings_replication::{Service, Services, announce, cast, child};
-use starlings_runtime::{Carrier, NodeInstance, NodeParts};
+use starlings_runtime::NodeInstance;
+use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
+use starlings_runtime::internal::transport::Carrier;
 use starlings_transport::{Cookie, Transport, TransportConfig};
 
 use super::DEADLINE;

@@ -18,6 +18,8 @@ use starlings_replication::proto::directory::Directory;
 use starlings_replication::proto::feed::CHANGES;
 use starlings_replication::proto::reading::Reading;
 use starlings_replication::proto::{Input, Machine, Output};
+use starlings_runtime::internal::builder::NodeForBuilder;
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::player::{DIRECTORY, GROUPS, MESH, NAMES, Player, SERVICES};

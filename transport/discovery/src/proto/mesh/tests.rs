@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use starlings_replication::proto::batch;
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::wire::{Known, Message};

@@ -1,7 +1,7 @@
 //! Pods and endpoint slices as the API server returns them, and the addresses that they contain.
 
 use serde::Deserialize;
-use starlings_runtime::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use crate::proto::places::DiscoveredNode;
 use crate::strategy::DiscoveryError;

@@ -1,6 +1,6 @@
 //! Which datagrams are encrypted.
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::*;
 use crate::proto::membership::Form;

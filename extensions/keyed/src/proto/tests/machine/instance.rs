@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
 use starlings_runtime::AnyPid;
-use starlings_runtime::service::{Encoded, decode_kept, encode_kept};
+use starlings_runtime::internal::hosting::Encoded;
+use starlings_runtime::internal::services::{decode_kept, encode_kept};
 
 use super::{Cx, Event};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, Value};
 use starlings_replication::proto::{Input, Machine as _};
-use starlings_runtime::service::Encoded;
+use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{ChildInstance, Command, Cx, Event, Message, Placer, Service, child_of};

@@ -11,7 +11,8 @@ use starlings_registry::proto::groups;
 use starlings_registry::proto::names::{self, News};
 use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::{Input, Machine as _};
-use starlings_runtime::service::{Sight, Standing, Turns};
+use starlings_runtime::internal::hosting::{Sight, Standing, Turns};
+use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{ChildInstance, Command, Cx, Event, Placer, Service, Stage, child_of, name};

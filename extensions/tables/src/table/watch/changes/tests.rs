@@ -1,5 +1,6 @@
 use std::task::Waker;
 
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::timeout;
 
 use super::*;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use starlings_runtime::service::RetryPolicy;
+use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{DownReason, NodeInstance};
 use starlings_transport::proto::book::Book;
 
