@@ -2,6 +2,7 @@
 
 pub use crate::actor::changes::{note_changing_message, note_own_change};
 pub use crate::actor::context::{before_answer, note_info_method};
+pub use crate::actor::flags::Flags;
 pub use crate::actor::{HoldsKey, returned};
 pub use crate::call::reply::{AnyReply, encoded_reply, is_call_positional};
 pub use crate::call::stream::{OpenStream, export_stream, import_stream, open_stream};

@@ -219,7 +219,7 @@ impl Default for Reminders {
 }
 
 fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
-    if A::IS_DURABLE {
+    if const { A::TYPE_FLAGS.is_durable } {
         let (store, change) = (store_of(node).queue(Reminders::QUEUE), Change::SetPaused(false));
         let tried = Tables::of(node).rehearse(&|tx| store.change_within(tx, &change).map(drop));
         tried.map_err(ExitReason::error)?;

@@ -125,7 +125,11 @@ impl<A: Actor> ActorTask<A> {
             .await;
 
             if let Stage::Starting(init) = &mut self.stage {
-                let started = match self.exit_reporter.wait_for(init, A::HAS_SYNC_INIT).await {
+                let started = match self
+                    .exit_reporter
+                    .wait_for(init, A::TYPE_FLAGS.has_sync_init)
+                    .await
+                {
                     Some(result) => self.finish_init(result),
                     None => {
                         let _ = self.drop_state();

@@ -139,17 +139,10 @@ fn current_trace() -> Option<Box<TraceContext>> {
 /// A value that can be sent to an actor as an event. Every `Debug + Send + 'static` type implements this trait.
 pub trait Event: Any + Send + fmt::Debug {
     #[doc(hidden)]
-    fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
-
-    #[doc(hidden)]
     fn type_name(&self) -> &'static str;
 }
 
 impl<T: Any + Send + fmt::Debug> Event for T {
-    fn into_any(self: Box<Self>) -> Box<dyn Any + Send> {
-        self
-    }
-
     fn type_name(&self) -> &'static str {
         std::any::type_name::<T>()
     }
@@ -257,7 +250,7 @@ impl Info {
                 }
                 event
             }
-            Content::Other(event) => event.into_any().downcast().ok().map(|event| *event),
+            Content::Other(event) => (event as Box<dyn Any>).downcast().ok().map(|event| *event),
         };
         match event {
             Some(event) => Ok(event),

@@ -26,7 +26,7 @@ impl<A: Actor, R: Send + 'static> LocalRequest<A, R> {
         let (mut reply, answer) = Reply::pair();
 
         // An actor that is written by hand may take any reply, which is out of reach once it is in the message.
-        let is_written_by_hand = !A::EXPOSES_REPLIES;
+        let is_written_by_hand = !A::TYPE_FLAGS.exposes_replies;
         let mut caller = None;
         if is_written_by_hand {
             caller = Some(reply.attach_caller());
@@ -34,7 +34,7 @@ impl<A: Actor, R: Send + 'static> LocalRequest<A, R> {
 
         // For a generated actor, the message tells whether its handler takes the reply.
         let mut message = make(reply);
-        if A::DEFERS_REPLIES {
+        if const { A::TYPE_FLAGS.defers_replies } {
             caller = attach_caller_if_deferred::<A, R>(&mut message);
         }
         Self { message, answer, caller }

@@ -90,7 +90,7 @@ struct SelfCall {
 /// Whether a call may be answered after its handler has returned. In an actor without the macro, any call may be.
 #[inline]
 pub(crate) fn may_answer_later<A: Actor>(message: &A::Message) -> bool {
-    !A::EXPOSES_REPLIES || A::defers_reply(message)
+    !A::TYPE_FLAGS.exposes_replies || A::defers_reply(message)
 }
 
 #[derive(Clone, Copy)]
@@ -192,7 +192,7 @@ impl Tracking {
         let method = CalledMethod::of::<A>(message);
         let call = LocalCall {
             may_answer_later: may_answer_later::<A>(message),
-            can_be_skipped: A::EXPOSES_REPLIES,
+            can_be_skipped: A::TYPE_FLAGS.exposes_replies,
             is_awaited,
         };
         Self::new(method, role).with_local_callee(

@@ -116,7 +116,7 @@ pub(crate) fn is_wanted() -> bool {
 
 /// Whether the handler of an event must run in a trace.
 pub(crate) fn is_wanted_for<A: Actor>(event: &Info) -> bool {
-    is_enabled() || (bridge::IS_PRESENT && !A::IS_BUILT_IN && event.follows().is_some())
+    is_enabled() || (bridge::IS_PRESENT && !A::TYPE_FLAGS.is_built_in && event.follows().is_some())
 }
 
 /// Returns the trace context for a message that is being sent: a child of the message that is being handled, or the
@@ -216,7 +216,11 @@ pub(crate) fn of_event(node: &Node, follows: Option<TraceContext>) -> TraceConte
 
 /// Returns the trace context for the `init` of an actor.
 pub(crate) fn of_init<A: Actor>(node: &Node) -> TraceContext {
-    if A::IS_BUILT_IN && !is_enabled() { of_event(node, None) } else { outgoing(node) }
+    if const { A::TYPE_FLAGS.is_built_in } && !is_enabled() {
+        of_event(node, None)
+    } else {
+        outgoing(node)
+    }
 }
 
 /// A handler in the span of its message. It is boxed because few messages have one.
@@ -228,7 +232,7 @@ pub(crate) fn within<'a, A: Actor, F: Future + Send + 'a>(
     core: &Core,
     handler: F,
 ) -> Within<'a, F::Output> {
-    boxed_within(context, core, A::IS_BUILT_IN, Box::pin(handler))
+    boxed_within(context, core, A::TYPE_FLAGS.is_built_in, Box::pin(handler))
 }
 
 pub(crate) fn boxed_within<'a, T>(

@@ -119,7 +119,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let Self { target, mut message, decode, keep_open, counted_as, .. } = self;
 
         // A detour either answers the call, or leaves the message for the usual path.
-        if A::IS_DURABLE
+        if const { A::TYPE_FLAGS.is_durable }
             && let Some(detour) = target.detour()
         {
             let mut lent = Some(Box::new(message) as Box<dyn Any + Send>);

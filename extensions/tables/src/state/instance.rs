@@ -171,7 +171,7 @@ impl Instance {
         let traits = Traits {
             holds_all_replies: cx.can_hold_all_replies(),
             will_be_restarted: cx.will_be_restarted(),
-            is_durable: A::IS_DURABLE,
+            is_durable: A::TYPE_FLAGS.is_durable,
             is_on_a_host: cx.will_be_restarted() && !cx.has_remote_parent(),
         };
         cx.set_gate(Self::new(cx.node(), cx.pid().any(), cx.lasting_name(), traits)?);
@@ -180,7 +180,7 @@ impl Instance {
 
     /// The same, for a write that would bypass the commits of a durable actor.
     pub(super) fn for_saves<A: Actor>(cx: &Cx<A>) -> Result<Arc<Self>, TableError> {
-        if !A::IS_DURABLE {
+        if const { !A::TYPE_FLAGS.is_durable } {
             return Self::of(cx);
         }
 

@@ -7,10 +7,10 @@ use syn::ext::IdentExt as _;
 use syn::{Ident, ItemTrait, parse_quote};
 
 use super::actor_impl::wire;
-use super::message_queries::{call_items, method_names};
+use super::message_queries::{call_items, defers_replies, method_names};
 use super::{
-    bound_fields, codec, context, message, message_ident, message_type, reference, remote,
-    unused_arm, variant, waiting,
+    bound_fields, codec, context, hidden_type, message, message_ident, message_type, reference,
+    remote, unused_arm, variant, waiting,
 };
 use crate::parse::{Actor, Function, Interface, Kind, Method, proxy_ident};
 
@@ -143,15 +143,13 @@ fn proxy_type(proxy: &Actor) -> TokenStream {
     let (generics, _, bounds) = proxy.block.generics.split_for_impl();
     let parameters = proxy.block.generics.type_params().map(|param| &param.ident);
     let call_items = call_items(proxy);
+    let defers_replies = defers_replies(proxy);
     let method_names = method_names(proxy);
     let wire = wire(proxy);
     let own_bounds = proxy.own_generics().where_clause;
+    let hidden = hidden_type();
     quote! {
-        #[doc(hidden)]
-        #[allow(
-            unreachable_pub, unnameable_types, private_bounds, dead_code, missing_debug_implementations,
-            reason = "`pub` even if the trait is private"
-        )]
+        #hidden
         pub struct #name #generics (::core::convert::Infallible, #(::core::marker::PhantomData<fn() -> #parameters>),*) #own_bounds;
 
         #[automatically_derived]
@@ -159,7 +157,11 @@ fn proxy_type(proxy: &Actor) -> TokenStream {
             type Args = ::core::convert::Infallible;
             type Message = #message;
             const HANDS_OFF_CASTS: bool = true;
-            const EXPOSES_REPLIES: bool = true;
+            const TYPE_FLAGS: #rt::generated::Flags = #rt::generated::Flags {
+                exposes_replies: true,
+                defers_replies: #defers_replies,
+                ..#rt::generated::Flags::NONE
+            };
             const PROXY_FOR: ::core::option::Option<fn() -> &'static str> =
                 ::core::option::Option::Some(::core::any::type_name::<dyn #interface>);
 

@@ -139,18 +139,27 @@ pub(super) fn call_items(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Generates `DEFERS_REPLIES` and `defers_reply`. Any call to a proxy may be deferred, since each implementer decides that.
+/// The actor's own calls that may be deferred. Any call to a proxy may be, since each implementer decides that.
+fn deferring_variants(actor: &Actor) -> Vec<syn::Ident> {
+    let is_proxy = actor.proxy_for.is_some();
+    calls(actor).filter(|call| call.defers_reply() || is_proxy).map(variant).collect()
+}
+
+/// Generates the value of `Flags::defers_replies`.
+pub(super) fn defers_replies(actor: &Actor) -> TokenStream {
+    let has_own = !deferring_variants(actor).is_empty();
+    let handles = implements::listed(actor).into_iter().map(|listed| listed.handles);
+    quote!(#has_own #(|| !#handles::DEFERRING.is_empty())*)
+}
+
+/// Generates `defers_reply`.
 fn defers(actor: &Actor) -> Option<TokenStream> {
     let message = message_ident(actor);
-    let is_proxy = actor.proxy_for.is_some();
-    let own: Vec<_> =
-        calls(actor).filter(|call| call.defers_reply() || is_proxy).map(variant).collect();
-    let has_own = !own.is_empty();
-    if !has_own && actor.options.implements.is_empty() {
+    let own = deferring_variants(actor);
+    if own.is_empty() && actor.options.implements.is_empty() {
         return None;
     }
 
-    let handles = implements::listed(actor).into_iter().map(|listed| listed.handles);
     let wrapped = implements::arms(
         actor,
         &quote!(),
@@ -158,8 +167,6 @@ fn defers(actor: &Actor) -> Option<TokenStream> {
     );
 
     Some(quote! {
-        const DEFERS_REPLIES: bool = #has_own #(|| !#handles::DEFERRING.is_empty())*;
-
         fn defers_reply(__starlings_message: &Self::Message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have such calls only")]
             match __starlings_message {

@@ -3,6 +3,7 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 
+use super::hidden_type;
 use crate::parse::{Actor, Unmarked};
 
 pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
@@ -22,10 +23,10 @@ pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
             }
         }
     });
+    let hidden = hidden_type();
     Some(quote! {
-        #[doc(hidden)]
+        #hidden
         #[derive(::core::fmt::Debug)]
-        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "`pub` even if the actor is private")]
         pub struct #name;
 
         #[allow(

@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::ext::IdentExt as _;
 
-use super::{bound_fields, message_ident, variant};
+use super::{bound_fields, hidden_type, message_ident, variant};
 use crate::parse::{Actor, Function, Kind};
 
 /// Generates the impl of `Casts`, and the type that `waiting` returns. Its methods are `#[inline]`, so that no machine
@@ -32,12 +32,9 @@ pub(super) fn casts(actor: &Actor) -> Option<TokenStream> {
             }
         }
     });
+    let hidden = hidden_type();
     Some(quote! {
-        #[doc(hidden)]
-        #[allow(
-            unreachable_pub, unnameable_types, private_bounds, dead_code, missing_debug_implementations,
-            reason = "`pub` even if the actor is private"
-        )]
+        #hidden
         pub struct #name #borrowing (#rt::generated::CastTo<'__starlings, #ty>) #bounds;
 
         #[allow(

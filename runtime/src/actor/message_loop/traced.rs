@@ -18,7 +18,7 @@ pub(super) fn handle<'a, A: Actor>(
     cell: &ActorCell<A>,
 ) -> BoxFuture<'a, Result<()>> {
     let handler = Box::pin(actor.handle(traced.message, cx));
-    with_baggage(*traced.baggage, cell.core(), A::IS_BUILT_IN, handler)
+    with_baggage(*traced.baggage, cell.core(), A::TYPE_FLAGS.is_built_in, handler)
 }
 
 fn with_baggage<'a>(
@@ -55,5 +55,5 @@ pub(super) fn info<'a, A: Actor>(
     }
 
     let handler = Box::pin(actor.info(info, cx));
-    with_baggage(baggage, cell.core(), A::IS_BUILT_IN, handler)
+    with_baggage(baggage, cell.core(), A::TYPE_FLAGS.is_built_in, handler)
 }
