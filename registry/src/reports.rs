@@ -7,8 +7,7 @@ use starlings_runtime::Node;
 use crate::DEFAULT_SCOPE;
 
 /// Adds the reports to a node.
-#[doc(hidden)]
-pub fn add_reports(node: &Node) {
+pub(crate) fn add_reports(node: &Node) {
     let reports = Reports::of(node);
     reports.add_blocking("names", &["name", "pid", "scope"], |node, rows| {
         crate::names::visit_all(node, |scope, name, pid| {

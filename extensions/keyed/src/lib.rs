@@ -49,14 +49,10 @@ pub use error::KeyedError;
 pub use evacuate::Evacuate;
 pub use fate::ResidentContext;
 pub use kind::{KeyedActors, Kind};
-#[doc(hidden)]
-pub use locator::locator;
 pub use proto::resident::ResidentFate;
 pub use proto::{KindInfo, Move, MoveCause, RebalanceStatus};
 #[doc(hidden)]
-pub use service::{
-    child, count_values, drop_backlogs, hosts, install, is_handing_on, node_of_key, set_excluded,
-};
+pub use service::{child, install};
 pub use spec::Keyed;
 pub use stats::HostStats;
 pub use via::ViaKey;

@@ -46,12 +46,6 @@ pub(crate) struct Answered<T> {
     shard: OpenShard,
 }
 
-/// Returns the locator of a kind, for senders that expect the actor type with this wire name.
-#[must_use]
-pub fn locator(node: &Node, kind: &str, actor: &'static str) -> Arc<dyn Locator> {
-    Arc::new(KeyLocator::new(node, kind, actor))
-}
-
 impl KeyLocator {
     pub(crate) fn new(node: &Node, kind: &str, actor: &'static str) -> Self {
         let routes = kind_of(kind).map(|kind| service::of(node).effects().routes(&kind));

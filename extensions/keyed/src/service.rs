@@ -7,12 +7,13 @@ use parking_lot::Mutex;
 use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::internal::hosting::NodeForHosting;
+use starlings_runtime::internal::hosting::{Locator, NodeForHosting, ShardsPort};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{NodeForServices, Phase, Problem, Recipient};
 use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node, NodeId, NodeInstance, Reply};
 
 use crate::host::Leave;
+use crate::locator::KeyLocator;
 use crate::proto::resident::wire::split_label;
 use crate::proto::{Event, Mismatch, Shape, State};
 use crate::routes::{Owner, Routes};
@@ -84,6 +85,7 @@ pub(crate) fn of(node: &Node) -> Keying {
 /// Adds the reports `keyed` and `starlings.key` and a step of the drain to a node, and returns the child spec of the service's server.
 #[must_use]
 pub fn install(node: &Node) -> ChildSpec {
+    node.set_shards(&NodeShards);
     crate::report::add(node);
     crate::key_report::add(node);
     node.on_phase(Phase::Move, "keyed", |node| Box::pin(hand_over_shards(node)));
@@ -113,8 +115,7 @@ async fn hand_over_shards(node: Node) {
 }
 
 /// The hosts of a keyed actor type on a node and on the connected ones.
-#[must_use]
-pub fn hosts(node: &Node, kind: &str) -> Vec<AnyPid> {
+pub(crate) fn hosts(node: &Node, kind: &str) -> Vec<AnyPid> {
     Key::new(kind).map(|kind| of(node).read(|state| state.hosts(&kind))).unwrap_or_default()
 }
 
@@ -124,33 +125,44 @@ pub(crate) fn shape(node: &Node, kind: &str) -> Option<Result<Shape, Mismatch>> 
 }
 
 /// The node that has the shard of a key, unless that shard is free or moving.
-#[must_use]
-pub fn node_of_key(node: &Node, kind: &str, key: &str) -> Option<NodeId> {
+pub(crate) fn node_of_key(node: &Node, kind: &str, key: &str) -> Option<NodeId> {
     let routes = of(node).effects().routes(&Key::new(kind).ok()?);
     let Ok(Owner::Open(shard)) = routes.owner("", key) else { return None };
     Some(shard.host.node().clone())
 }
 
-/// See [`State::set_excluded`].
-pub fn set_excluded(node: &Node, kind: &str, is_excluded: bool) {
-    if let Ok(kind) = Key::new(kind) {
-        of(node).apply(|state, now, outbox| state.set_excluded(now, &kind, is_excluded, outbox));
+#[derive(Debug)]
+struct NodeShards;
+
+impl ShardsPort for NodeShards {
+    fn locator(&self, node: &Node, kind: &str, actor: &'static str) -> Arc<dyn Locator> {
+        Arc::new(KeyLocator::new(node, kind, actor))
     }
-}
 
-/// How many values of shards that it has given up are on a node.
-#[must_use]
-pub fn count_values(node: &Node) -> usize {
-    of(node).read(|state| state.names().count_values())
-}
+    fn hosts(&self, node: &Node, kind: &str) -> Vec<AnyPid> {
+        hosts(node, kind)
+    }
 
-/// Whether values of keyed actors wait on a node for a successor that is to be expected.
-#[must_use]
-pub fn is_handing_on(node: &Node) -> bool {
-    of(node).read(State::is_handing_on)
-}
+    fn node_of_key(&self, node: &Node, kind: &str, key: &str) -> Option<NodeId> {
+        node_of_key(node, kind, key)
+    }
 
-/// Reports the casts that wait on a node for the hosts of their shards as dead letters.
-pub fn drop_backlogs(node: &Node) {
-    of(node).apply(State::drop_backlogs);
+    fn set_excluded(&self, node: &Node, kind: &str, is_excluded: bool) {
+        if let Ok(kind) = Key::new(kind) {
+            of(node)
+                .apply(|state, now, outbox| state.set_excluded(now, &kind, is_excluded, outbox));
+        }
+    }
+
+    fn count_values(&self, node: &Node) -> usize {
+        of(node).read(|state| state.names().count_values())
+    }
+
+    fn drop_backlogs(&self, node: &Node) {
+        of(node).apply(State::drop_backlogs);
+    }
+
+    fn is_handing_on(&self, node: &Node) -> bool {
+        of(node).read(State::is_handing_on)
+    }
 }

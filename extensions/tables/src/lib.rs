@@ -61,7 +61,7 @@ pub use config::TablesConfig;
 #[doc(hidden)]
 pub use database::DatabaseGate;
 pub use error::{Abort, PendingWrite, TableError};
-pub use lock::{HeldStrongNames, Lock, Locking, Token};
+pub use lock::{HeldStrongNames, Lock, Locking, Token, install_strong_names};
 pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{HaltReason, NoQuorumCause, ReformError, VotersError};
 #[doc(hidden)]

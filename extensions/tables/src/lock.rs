@@ -29,7 +29,7 @@ use crate::store::ClaimId;
 use crate::table::catalog::NAMES;
 use crate::transaction::Tx;
 pub use claim::Locking;
-pub use strong_names::HeldStrongNames;
+pub use strong_names::{HeldStrongNames, install_strong_names};
 use suspension::{Lease, Validity, suspended};
 
 /// A fencing token, which increases each time a key's lock is granted.

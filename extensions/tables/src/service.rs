@@ -127,9 +127,7 @@ impl Tables {
 
     /// Whether a node can get strong names, as far as it knows. During a start or an election it can, because a request waits for
     /// the leader.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn can_grant(node: &Node) -> bool {
+    pub(crate) fn can_grant(node: &Node) -> bool {
         if node.find_extension::<Database>().is_some() {
             return !Self::lacks_database(node);
         }

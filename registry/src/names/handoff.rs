@@ -101,8 +101,7 @@ impl Names {
     ///
     /// # Errors
     /// As [`Names::register`].
-    #[doc(hidden)]
-    pub fn register_successor(
+    pub(crate) fn register_successor(
         &self,
         name: &str,
         pid: &AnyPid,
@@ -120,30 +119,6 @@ impl Names {
             handoff.wait_for(Box::pin(self.clone().wait_for_values(name)));
         }
         Ok(handoff)
-    }
-
-    /// Returns the number of handoff values on this node.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn count_values(&self) -> usize {
-        self.0.read(State::count_values)
-    }
-
-    /// Reports the casts that wait on this node as dead letters.
-    #[doc(hidden)]
-    pub fn drop_backlogs(&self) {
-        self.0.apply(|state, _, _| state.drop_backlogs());
-    }
-
-    /// Whether values wait here for an owner on another node, or for one of the candidates there.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_handing_on(&self) -> bool {
-        let names: Vec<_> = self.0.read(|state| state.names_with_values().cloned().collect());
-        names.iter().map(Key::as_str).any(|name| match self.whereis(name) {
-            Some(owner) => !owner.is_local(),
-            None => candidates(self.0.node(), name).iter().any(|(pid, _)| !pid.is_local()),
-        })
     }
 
     fn on_exit(&self, actor: &(Key, u64)) {

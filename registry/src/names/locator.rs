@@ -19,9 +19,7 @@ struct NameLocator(Names);
 
 impl Names {
     /// Returns the locator for the scope of a decoded `Ref`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn locator_of(node: &Node, scope: &str) -> Arc<dyn Locator> {
+    pub(crate) fn locator_of(node: &Node, scope: &str) -> Arc<dyn Locator> {
         group_locator(node, scope).unwrap_or_else(|| Self::in_scope(node, scope).locator())
     }
 

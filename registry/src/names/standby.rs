@@ -74,42 +74,8 @@ impl Names {
         Groups::in_scope(node, STANDBYS_SCOPE).list().into_iter().map(of).collect()
     }
 
-    /// Whether the last owner of an apparently free name may still hold it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_in_doubt(&self, name: &str, last: &NodeInstance) -> bool {
-        let all = candidates(self.0.node(), name);
-        self.0.apply(|state, now, _| state.is_in_doubt(now, last, all.iter().map(|(pid, _)| pid)))
-    }
-
-    /// Whether all connected nodes have acknowledged this node's candidacies, and have sent their own and their names.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn are_candidacies_known(&self) -> bool {
-        // A node that has just connected owes no acknowledgement until its list of services has arrived.
-        let node = self.0.node();
-        node.is_informed() && Groups::in_scope(node, STANDBYS_SCOPE).is_acknowledged()
-    }
-
-    /// The last owner of a free name, if its release said that it has finished.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn finished_owner(&self, name: &str) -> Option<AnyPid> {
-        let name = Key::new(name).ok()?;
-        self.0.read(|state| state.finished_owner(&name).cloned())
-    }
-
-    /// Whether the exit of a name's owner is known, and its release has yet to arrive.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expects_release(&self, name: &str) -> bool {
-        Key::new(name).is_ok_and(|name| self.0.read(|state| state.expects_release(&name)))
-    }
-
     /// Makes a supervisor a candidate for a name. Returns `None` if the name is invalid.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn stand(
+    pub(crate) fn stand(
         &self,
         name: &str,
         supervisor: &AnyPid,

@@ -9,7 +9,6 @@ use starlings_macros::forward_to;
 use crate::ingress::Ingress;
 pub use crate::node::labels::{LabelError, Labels};
 pub use crate::node::parts::NodeParts;
-use crate::node::registry::RegistryPort;
 use crate::remote::carrier::Carrier;
 use crate::{AnyPid, Counters, Node, SupervisorSpec};
 
@@ -22,7 +21,6 @@ pub trait NodeForBuilder {
     fn late_phase(&self) -> Option<&'static str>;
     fn end_requests(&self);
     fn limit_shutdown(&self, time: Duration);
-    fn set_groups(&self, groups: Arc<dyn RegistryPort>) -> bool;
     fn begin_shutdown(&self, drain_time: Option<Duration>);
     #[must_use]
     fn drain_with_requests(&self) -> impl Send + use<Self>;

@@ -15,7 +15,8 @@ pub use crate::hosting::effects::{
 };
 pub use crate::hosting::gate::{Admission, AskGate, Gate, HeldReply};
 pub use crate::hosting::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
-pub use crate::node::registry::{STRONG_NAME_WAIT, registry_of};
+use crate::node::registry::{RegistryPort, ShardsPort};
+pub use crate::node::registry::{STRONG_NAME_WAIT, StrongNamesPort};
 pub use crate::remote::sender::after_yield;
 pub use crate::routing::detour::{BoxedReply, Detour};
 pub use crate::routing::node_refs::without_node_refs;
@@ -28,6 +29,10 @@ use crate::{
 
 #[forward_to(Node)]
 pub trait NodeForDurable {
+    fn set_strong_names(&self, strong_names: &'static dyn StrongNamesPort);
+    fn registry(&self) -> Option<&dyn RegistryPort>;
+    fn shards(&self) -> Option<&dyn ShardsPort>;
+    fn hosts_of(&self, actor: Recipient<'_>) -> Vec<AnyPid>;
     fn report_dead_letter(&self, to: Recipient<'_>, method: &str, reason: &DeadLetterReason);
     fn kill_for(&self, pid: &AnyPid, reason: ExitReason);
     fn earlier_peers(&self) -> Vec<NodeInstance>;

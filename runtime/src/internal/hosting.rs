@@ -16,6 +16,7 @@ pub use crate::hosting::keyed_start::{Hosted, Notice, OnStart};
 pub use crate::interface::expected_type;
 pub use crate::locator::relay::{HostRequest, RelayedCall};
 pub use crate::locator::{CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges};
+pub use crate::node::registry::ShardsPort;
 pub use crate::proto::supervision::{LastOwner, Sight, Standing, Turns};
 pub use crate::proto::timeouts::{INTRODUCTION_MAX, OWNER_WAIT_MAX};
 pub use crate::routing::address::{Address, AddressSpace};
@@ -26,6 +27,7 @@ use crate::{
 
 #[forward_to(Node)]
 pub trait NodeForHosting {
+    fn set_shards(&self, shards: &'static dyn ShardsPort);
     fn queue_start(&self, pid: &AnyPid) -> Option<QueuedStart>;
     fn drop_backlog(&self, to: Recipient<'_>, chunk: &Encoded, reason: &DeadLetterReason);
     fn set_final_exit(&self, pid: &AnyPid, final_exit: FinalExit);

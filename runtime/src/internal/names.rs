@@ -18,6 +18,7 @@ use crate::{
 
 #[forward_to(Node)]
 pub trait NodeForNames {
+    fn set_registry(&self, registry: &'static dyn RegistryPort);
     fn note_group_member(&self, pid: &AnyPid);
     fn note_replaced(&self, pid: &AnyPid, scope: &str, name: &str);
     fn note_spared(&self, pid: &AnyPid, scope: &str, name: &str);

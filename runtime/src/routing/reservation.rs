@@ -254,7 +254,7 @@ impl Node {
     }
 
     fn singleton_locator(&self) -> Option<Arc<dyn Locator>> {
-        self.registry()?.locator(self, &singletons(), "")
+        self.locator_of(&singletons(), "")
     }
 
     pub(super) fn routers_of(&self, space: &Space, key: &str) -> Vec<Arc<Router>> {

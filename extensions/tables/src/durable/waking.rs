@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::internal::durable::registry_of;
+use starlings_runtime::internal::durable::NodeForDurable;
 use starlings_runtime::internal::hosting::Namespace;
 use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::internal::services::NodeForServices;
@@ -69,10 +69,8 @@ impl Recipient {
 
     /// Like [`Recipient::at`], for an actor that may run on any node.
     pub(super) fn located(node: &Node, receiver: Receiver, address: Address) -> Self {
-        let host = match (&address.namespace, registry_of(node)) {
-            (Namespace::Kind(kind), Some(registry)) => {
-                registry.node_of_key(node, kind, &address.key)
-            }
+        let host = match (&address.namespace, node.shards()) {
+            (Namespace::Kind(kind), Some(shards)) => shards.node_of_key(node, kind, &address.key),
             _ => None,
         };
         Self { host, ..Self::at(receiver, address) }

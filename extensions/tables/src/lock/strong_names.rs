@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::durable::{NodeForDurable, STRONG_NAME_WAIT, StrongNamesPort};
 use starlings_runtime::internal::ordered::OrdMap;
-use starlings_runtime::internal::services::NodeForServices;
-use starlings_runtime::{AnyPid, ExitReason, Node};
+use starlings_runtime::internal::services::{NodeForServices, Topic};
+use starlings_runtime::{AnyPid, BoxFuture, ExitReason, Node, SpawnError};
 
 use crate::database::Purpose;
 use crate::error::TableError;
@@ -78,8 +78,7 @@ impl Tables {
     }
 
     /// The same; waits for a name that is taken.
-    #[doc(hidden)]
-    pub async fn register_within(
+    async fn register_within(
         &self,
         name: &str,
         pid: &AnyPid,
@@ -123,5 +122,48 @@ impl Tables {
         }
         let view = self.view_of_key(NAMES, name.as_bytes()).await?;
         view.rows.get(NAMES, name.as_bytes()).map(|row| self.holder_of(row)).transpose()
+    }
+}
+
+/// Lets the spawns and supervisors of a node ask the tables for strong names.
+pub fn install_strong_names(node: &Node) {
+    node.set_strong_names(&StrongNames);
+}
+
+#[derive(Debug)]
+struct StrongNames;
+
+impl StrongNamesPort for StrongNames {
+    fn can_grant(&self, node: &Node) -> bool {
+        Tables::can_grant(node)
+    }
+
+    fn register(
+        &self,
+        node: &Node,
+        name: &str,
+        pid: &AnyPid,
+    ) -> BoxFuture<'static, Result<(), SpawnError>> {
+        let tables = Tables::of(node);
+        let node = node.clone();
+        let name = name.to_owned();
+        let pid = pid.clone();
+        Box::pin(async move {
+            match tables.register_within(&name, &pid, STRONG_NAME_WAIT).await {
+                Ok(_kept_by_the_actor) => Ok(()),
+                Err(TableError::Busy { .. }) => Err(SpawnError::NameTaken(name)),
+                // A standby would wait for ever.
+                Err(error @ TableError::NoTables(_)) => Err(SpawnError::BadArguments(format!(
+                    "cannot register the strong name {name:?}: {error}"
+                ))),
+                Err(error) => {
+                    // The start fails with `NameTaken` even if no actor has the name, so the child waits as a standby.
+                    tracing::warn!(node = %node.name(), name, %error, "a child cannot start, because its strong name was not granted");
+                    node.journal().note((Topic::Names, "NotGranted"), &name, None, &error);
+                    // `NameTaken` is the error on which the supervisor keeps the child as a standby, and tries again.
+                    Err(SpawnError::NameTaken(name))
+                }
+            }
+        })
     }
 }

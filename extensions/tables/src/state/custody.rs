@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
-use starlings_runtime::internal::durable::{AskGate, NodeForDurable, registry_of};
+use starlings_runtime::internal::durable::{AskGate, NodeForDurable};
 use starlings_runtime::internal::hosting::NodeForHosting;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::{NodeForServices, PidForServices, Problem, Recipient};
@@ -99,8 +99,7 @@ impl SavedType {
 
     fn hosts(&self, node: &Node) -> Vec<AnyPid> {
         let kind = matches!(self, Self::Kind(_)).then(|| self.name());
-        let actor = Recipient { kind, name: self.name() };
-        registry_of(node).map(|registry| registry.hosts(node, actor)).unwrap_or_default()
+        node.hosts_of(Recipient { kind, name: self.name() })
     }
 
     /// Its hosts on the other connected nodes.
@@ -307,8 +306,8 @@ impl Custody {
     }
 
     fn tell_host(&self, node: &Node, is_excluded: bool) {
-        if let (SavedType::Kind(kind), Some(registry)) = (&self.of, registry_of(node)) {
-            registry.set_excluded(node, kind, is_excluded);
+        if let (SavedType::Kind(kind), Some(shards)) = (&self.of, node.shards()) {
+            shards.set_excluded(node, kind, is_excluded);
         }
     }
 }
@@ -334,7 +333,7 @@ impl Inner {
 pub(crate) fn hosts_of(node: &Node, actor: &StateKey) -> Vec<AnyPid> {
     let mut hosts = SavedType::of(actor).hosts(node);
     if actor.kind.is_empty() && hosts.is_empty() {
-        hosts.extend(registry_of(node).and_then(|registry| registry.owner(node, &actor.key)));
+        hosts.extend(node.registry().and_then(|registry| registry.owner(node, &actor.key)));
     }
     hosts
 }
