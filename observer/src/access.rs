@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use hyper::http::uri::Authority;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
-use starlings::runtime::service::text::is_blank;
+use starlings::runtime::internal::text::is_blank;
 use subtle::ConstantTimeEq as _;
 
 use crate::ObserverError;

@@ -14,7 +14,7 @@ use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
-use starlings::runtime::service::text;
+use starlings::runtime::internal::text;
 use tokio::sync::mpsc;
 
 use crate::completion::Cluster;

@@ -1,7 +1,6 @@
 //! The reports `events` and `totals`, which show the node's journal.
 
 use starlings_replication::{Reports, home};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{Details, Entry, NodeForServices, PidForServices};
 

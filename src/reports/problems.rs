@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use starlings_replication::{Reports, home};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::services::PidForServices;
 
 use super::text_cell;

@@ -380,7 +380,7 @@ impl Lane {
         self.buffer.lock().casts.count()
     }
 
-    /// Whether the peer has yet to acknowledge an [owed](Envelope::is_owed) envelope.
+    /// Whether the peer has yet to acknowledge an owed (`Envelope::is_owed`) envelope.
     pub(crate) fn has_owed(&self) -> bool {
         self.buffer.lock().last_owed_frame.is_some()
     }

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::{fs, io};
 
-pub use starlings_runtime::service::text::decode;
-use starlings_runtime::service::text::is_blank;
+pub use starlings_runtime::internal::text::decode;
+use starlings_runtime::internal::text::is_blank;
 
 /// Removes surrounding white space. If the bytes are not UTF-8, only ASCII white space is removed.
 #[must_use]

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::internal::hosting::{
-    HostRequest, Location, Locator, Need, RelayedCall, Retry, SpawnErrorForHosting,
+    HostRequest, Location, Locator, Need, RelayedCall, Retry,
 };
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, CallError, Node, Pid, RefError};

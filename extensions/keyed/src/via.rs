@@ -7,7 +7,6 @@ use std::task::Poll;
 
 use starlings_runtime::internal::hosting::{
     Address, CAST_WAIT_MAX, CallForHosting, Need, NodeForHosting, OWNER_WAIT_MAX, Retry,
-    SpawnErrorForHosting,
 };
 use starlings_runtime::internal::services::OpenCall;
 use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote, SpawnError};

@@ -13,7 +13,7 @@ use starlings_runtime::internal::durable::{
     KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
 };
 use starlings_runtime::internal::ordered::OrdMap;
-use starlings_runtime::internal::services::Form;
+use starlings_runtime::internal::services::{Form, NodeForServices};
 use starlings_runtime::{AnyPid, BoxFuture, Node};
 
 use crate::error::TableError;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use starlings_replication::Driver;
-use starlings_runtime::service::{KeptStore, Phase};
+use starlings_runtime::internal::durable::KeptStore;
+use starlings_runtime::internal::services::{NodeForServices, Phase};
 use starlings_runtime::{ChildSpec, Node};
 
 use crate::config::TablesConfig;

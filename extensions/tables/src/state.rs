@@ -47,6 +47,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::internal::durable::CxForDurable;
 use starlings_runtime::{Actor, BoxFuture, Cx};
 
 use crate::error::TableError;

@@ -35,7 +35,6 @@ use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
 use starlings::tables::TableKey;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
-use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::internal::simulator::{Interface, OperationKind};
 use starlings_runtime::{DuplicateType, Referent, Remote, RemoteFunction, Spawnable};
 use stored::Store;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::claim::Terms;
 use super::standby::{Watchers, is_supervised};
-use super::{Names, NamesError, candidates};
+use super::{Names, NamesError};
 use crate::key::Key;
 use crate::proto::names::{News, State, Value};
 

@@ -13,7 +13,7 @@ use starlings_runtime::internal::hosting::Turns;
 use starlings_runtime::internal::names::Candidacy;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::NodeForServices;
-use starlings_runtime::{AnyPid, Node, NodeInstance};
+use starlings_runtime::{AnyPid, Node};
 
 use super::Names;
 use crate::DEFAULT_SCOPE;

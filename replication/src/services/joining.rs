@@ -12,7 +12,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use starlings_runtime::service::SHARED_WAIT_MAX;
+use starlings_runtime::internal::services::{NodeForServices, PidForServices, SHARED_WAIT_MAX};
 use starlings_runtime::{Node, NodeId, NodeInstance};
 
 use super::{Services, home_of};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::Node;
+use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{Instant, timeout};
 
 use super::Services;

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use starlings_runtime::service::Follower;
+use starlings_runtime::internal::services::{DownReasonForServices, Follower, NodeForServices};
 use starlings_runtime::{AnyPid, DownReason, NodeEvent, NodeInstance};
 
 use super::{Services, home_of};

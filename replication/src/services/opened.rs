@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{Node, NodeInstance, Reply};
 
 use crate::driver::{Driver, Effects, Service};

@@ -140,7 +140,7 @@ impl Observer for Structure {
 
 /// Encodes a value in postcard for storage, and returns its bytes and form. This is for values whose bytes are their
 /// identity, and for the library's own values. The program's values go through
-/// [`Node::encode_stored`](crate::Node::encode_stored).
+/// `Node::encode_stored`.
 ///
 /// # Errors
 /// Fails if the value cannot be serialized, or would be decoded as a different value.

@@ -165,10 +165,9 @@ macro_rules! report_error {
         if $is_logged {
             ::tracing::error!($($fields)+, $message);
         }
-        <$crate::Node as $crate::internal::services::NodeForServices>::report_problem(
-            &$node,
-            $problem.described($message),
-        );
+        #[allow(unused_imports, reason = "only a `Node` outside of the runtime needs the trait")]
+        use $crate::internal::services::NodeForServices as _;
+        $node.report_problem($problem.described($message));
     }};
     ($node:expr, $problem:expr, $message:literal, $($fields:tt)+) => {
         $crate::report_error!($node, $problem, is_logged: true, $message, $($fields)+)
@@ -194,8 +193,9 @@ impl Node {
     }
 
     /// Returns the problems that were reported since the node started.
+    #[doc(hidden)]
     #[must_use]
-    pub(crate) fn problems(&self) -> Vec<ProblemSummary> {
+    pub fn problems(&self) -> Vec<ProblemSummary> {
         let all = self.0.problems.0.lock();
         let subjects = all.values().flatten();
         let copies: Vec<_> = subjects.map(|it| (it.summary.clone(), it.lasting.clone())).collect();

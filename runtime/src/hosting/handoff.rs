@@ -168,7 +168,7 @@ impl State {
 
 /// Methods that the service calls.
 impl Handoff {
-    /// Sets the name that all instances of the actor share: see [`Cx::lasting_name`](crate::Cx::lasting_name). It is set once.
+    /// Sets the name that all instances of the actor share: see `Cx::lasting_name`. It is set once.
     pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
         _ = self.name.set(LastingName { kind, name });
     }

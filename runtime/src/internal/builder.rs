@@ -23,7 +23,7 @@ pub trait NodeForBuilder {
     fn limit_shutdown(&self, time: Duration);
     fn begin_shutdown(&self, drain_time: Option<Duration>);
     #[must_use]
-    fn drain_with_requests(&self) -> impl Send + use<Self>;
+    fn drain_with_requests(&self) -> impl Send + 'static;
     fn why_given_up(&self, supervisor: &AnyPid) -> Option<String>;
     fn is_backing_off(&self) -> bool;
 }

@@ -12,7 +12,6 @@ use crate::{AnyPid, ChildInfo, Node, NodeId, Origin, Pid, Supervisor};
 
 #[forward_to(Node)]
 pub trait NodeForInspection {
-    fn problems(&self) -> Vec<ProblemSummary>;
     fn read_timings(&self) -> Vec<TimingSummary>;
     fn each_actor(&self, visit: impl FnMut(Seen<'_>));
     fn visit_actor<T>(&self, serial: u64, visit: impl FnOnce(Seen<'_>) -> T) -> Option<T>;

@@ -28,7 +28,7 @@ pub trait CxForJobs<A: Actor> {
 }
 
 #[forward_to(Ref<A>)]
-pub trait RefForJobs<A: ?Sized + Referent<Actor: Referable>> {
+pub trait RefForJobs<A: ?Sized + Referent<Actor: Referable>>: Sized {
     fn without_deadline(this: Self) -> Option<Self>;
     fn with_detour(this: &Self, detour: Weak<dyn Detour>) -> Self;
 }

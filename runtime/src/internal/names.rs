@@ -63,5 +63,5 @@ pub trait SpawnForNames<A: Actor> {
         prepare: impl Fn(&AnyPid) -> Result<(), SpawnError> + Send + Sync + 'static,
     ) -> Self;
     fn time_left(&self) -> Duration;
-    fn note_waited(&self, waited: Duration);
+    fn note_waited(&mut self, waited: Duration);
 }

@@ -73,7 +73,7 @@ impl On {
     /// Like [`On::cast_named`], but for background traffic that keeps shared state up to date.
     ///
     /// It does not connect to the node, and does not keep an idle session open. A service that needs the session for
-    /// its shared state declares that with [`Node::hold_while`].
+    /// its shared state declares that with `Node::hold_while`.
     ///
     /// # Errors
     /// The same as [`On::cast_named`].

@@ -1,6 +1,7 @@
 //! A carrier whose connections never complete.
 
-use starlings_runtime::{BoxFuture, Carrier, ConnectError, NodeId};
+use starlings_runtime::internal::transport::Carrier;
+use starlings_runtime::{BoxFuture, ConnectError, NodeId};
 
 /// Never connects to a node, and never reports a failure either.
 #[derive(Debug)]

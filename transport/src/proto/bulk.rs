@@ -270,7 +270,7 @@ impl Outgoing {
         self.casts
     }
 
-    /// Whether any of the pushed [owed](Envelope::is_owed) messages is not confirmed.
+    /// Whether any of the pushed owed (`Envelope::is_owed`) messages is not confirmed.
     pub(crate) fn has_owed(&self) -> bool {
         self.owed > 0
     }

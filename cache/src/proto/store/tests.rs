@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use super::Store;
 use crate::proto::ReplicaId;

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
-use starlings::runtime::internal::inspection::NodeForInspection;
 
 use crate::Fallible;
 

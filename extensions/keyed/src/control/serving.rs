@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Serialize;
 use starlings_replication::proto::batch::{self, Batch};
-use starlings_runtime::internal::hosting::{Encoded, Locator as _, Need, SpawnErrorForHosting};
+use starlings_runtime::internal::hosting::{Encoded, Locator as _, Need};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, Node, NodeId, NodeInstance, Pid, RefError, Reply};
 use tokio::sync::Semaphore;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::service::DurableCheck;
+use starlings_runtime::internal::durable::DurableCheck;
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     CallError, ChildSpec, Cx, Node, NodeId, REF_TIMEOUT_DEFAULT, RefError, Reply, actor, spec,
 };

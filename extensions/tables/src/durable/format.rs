@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
+use starlings_runtime::internal::durable::NodeForDurable;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ExitReason, Node};
 use tokio::time::timeout;

@@ -20,7 +20,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
 use starlings_runtime::internal::ordered::OrdMap;
-use starlings_runtime::internal::services::NodeForServices;
 
 use super::client::Client;
 use super::guest_reports::GuestReports;

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use starlings_runtime::internal::services::NodeForServices;
-
 use super::client::Client;
 use super::election::Election;
 use super::leader::{LeaderState, Proposed};

@@ -3,8 +3,6 @@
 //! A restarted member applies its log up to the last configuration but one, which is committed, so it knows the roster
 //! of its voters before any election.
 
-use starlings_runtime::internal::services::NodeForServices;
-
 use super::log::{Diverged, HardState, Log};
 use super::rows::Rows;
 use super::snapshot_transfer::SnapshotReceiver;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::ReadBack;
+use starlings_runtime::internal::services::{NodeForServices, ReadBack};
 
 use crate::durable::record::{Parts, join, split};
 use crate::error::TableError;

@@ -5,7 +5,6 @@
 //! for this build when it is the old one.
 
 use starlings_runtime::internal::ordered::OrdSet;
-use starlings_runtime::internal::services::NodeForServices;
 
 use super::describer::{Encoding, FLATTENED};
 use super::part::{MAP_KEY, MAP_VALUE, Part, escaped};

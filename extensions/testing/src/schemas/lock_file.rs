@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use starlings_runtime::internal::ordered::OrdSet;
-use starlings_runtime::service::text;
+use starlings_runtime::internal::text;
 
 use super::part::Part;
 use super::{SchemaError, messages, stored};

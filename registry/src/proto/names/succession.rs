@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use starlings_replication::proto::{Input, Output};
-use starlings_runtime::internal::hosting::NodeForHosting;
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use super::wire::{ACK, VALUES, Value};

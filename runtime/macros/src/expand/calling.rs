@@ -14,7 +14,7 @@ pub(super) fn context() -> Ident {
 }
 
 /// Generates the statement that precedes the handler of a cast or a call, if that may change the actor's state.
-pub(super) fn note_change(rt: &syn::Path, function: &Function) -> Option<TokenStream> {
+pub(super) fn note_change(rt: &Path, function: &Function) -> Option<TokenStream> {
     let cx = context();
     function.may_change.then(|| quote!(#rt::generated::note_changing_message(#cx);))
 }

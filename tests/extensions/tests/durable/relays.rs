@@ -1,6 +1,7 @@
 //! Sends between actors that have different stores.
 
 use starlings::tables::durable::DurableError;
+use starlings_runtime::internal::durable::NodeForDurable;
 
 use super::*;
 

@@ -9,7 +9,6 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::DEADLINE;
 use starlings_observer::Observer;
-use starlings_runtime::internal::services::NodeForServices;
 
 use crate::browser::Browser;
 use crate::programs::Process;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use starlings_runtime::ordered::OrdMap;
+use starlings_runtime::internal::ordered::OrdMap;
 
 use crate::proto::ReplicaId;
 use crate::proto::entry::{Dot, Entry};
