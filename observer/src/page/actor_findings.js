@@ -7,7 +7,7 @@ const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
 /** For how long all calls of a cycle must have waited at the same time. The nodes answer at slightly different times. */
 const CYCLE_OVERLAP_MIN = 250;
 
-/** The counters of the report `node`, which are all that a node without the report `problems` knows about losses. */
+/** What the counters of lost messages in the report `node` mean. */
 const LOSSES = {
   overflows: 'found a full mailbox',
   refused: 'came from other nodes, and could not be decoded or found a full mailbox',
@@ -135,8 +135,3 @@ const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => row
   ? `Up to ${counted(row.count, 'cast')} from ${nodes} to ${row.about} may be lost (${row.kind})`
   : `Messages not handled on ${nodes}: ${row.about} (${count(row.count)} × ${row.kind})`);
 const failedCalls = problemsOf('calls', 'calls fail', (row, nodes) => `${counted(row.count, 'call')} from ${nodes} to ${row.about} failed with ${row.kind}`);
-
-const lostOnOlderNodes = ({ nodes }) => [...nodes.values()].filter(node => node.lost && !node.hasProblems).map(node => ({
-  level: 'warn', state: 'losing messages', nodes: [node.name], place: { view: 'losses', node: node.name }, title: `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
-  detail: `${Object.entries(LOSSES).filter(([column]) => node[column]).map(([column, why]) => `${count(node[column])} ${why}`).join('; ')}.`,
-}));

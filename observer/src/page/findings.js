@@ -33,16 +33,16 @@ function withFlow(session) {
   return { ...session, out: flow('sent'), in: flow('received'), messageRate: flow('messages') };
 }
 
-/** A node that the observer is connected with. `problems` is undefined if the node lacks that report. */
-function member(head, row = {}, types = [], problems) {
+/** A node that the observer is connected with. */
+function member(head, row = {}, types = [], problems = []) {
   const name = head.node, isSilent = !isCurrent(head);
   const handlers = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
-  const lost = problems ? sum(problems.filter(row => row.topic === 'losses'), 'count') : Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
+  const lost = sum(problems.filter(row => row.topic === 'losses'), 'count');
   const load = rate(`cpu ${name}`, row.cpu, row.at);
   return {
     ...row, name, isSilent, lost, error: head.error, took: head.took, handlers,
     oldest: most(types, 'oldest') || null, load: load == null ? null : load / 1e3,
-    hasProblems: !!problems, memoryTrend: trend(`memory ${name}`, row.resident, row.at), trend: trend(name, handlers, types[0]?.at),
+    memoryTrend: trend(`memory ${name}`, row.resident, row.at), trend: trend(name, handlers, types[0]?.at),
   };
 }
 
@@ -68,7 +68,6 @@ function gapsIn({ types, sessions, events, ends, failures, children, problems, w
 function survey(reports) {
   const { node, types, sessions, events, ends: ofSessions, failures, children, problems, waits, voters, raft, store, queues } = reports;
   const [rowsOf, typesOf, problemsOf] = [node, types, problems].map(report => groupBy(report.rows, row => row.from));
-  for (const head of problems.heads) if (head.isKnown && !problemsOf.has(head.node)) problemsOf.set(head.node, []);
   const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node), problemsOf.get(head.node))]));
   const isHeard = row => nodes.get(row.from)?.isSilent === false;
   const links = new Map(sessions.rows.filter(row => !row.is_hidden && isHeard(row)).map(row => [pairOf(row.from, row.peer), withFlow(row)]));
@@ -165,14 +164,14 @@ function byCulprit(events) {
   return [{ names: twin ? [first.name, twin.name] : [first.name], said: events.filter(isExplained) }, ...byCulprit(events.filter(event => !isExplained(event)))];
 }
 
-/** The sender counts the casts that were in flight as `Unconfirmed`, unless it has crashed or either node is an earlier release. */
+/** The sender counts the casts that were in flight as `Unconfirmed`, unless it has crashed. */
 function interrupted({ events, cuts, nodes }) {
   const idOf = event => `interruption ${[event.from, event.about].sort().join(' ')}`;
   const isNews = event => now() - event.at < NEWS_FOR && !(event.at < dismissals.get(idOf(event)));
   const healed = events.filter(event => isOfSession(event) && event.kind !== 'Up' && !isDeparture(event) && !cuts.includes(event) && nodes.has(event.about) && isNews(event));
   return byCulprit(healed).map(({ names, said }) => ({
     level: 'soft', title: `Sessions ${names.length > 1 ? 'between' : 'with'} ${names.join(' and ')} were interrupted, last at ${clock(said[0].at, now())}`,
-    detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed, unless either node is an earlier release. ${says(said)}`,
+    detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed. ${says(said)}`,
     action: dismissLink([...new Set(said.map(idOf))]), place: { view: 'events', q: names[0] },
   }));
 }
@@ -299,7 +298,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
 }));
 
 const FINDERS = [gone, cut, apart, silent, unseen, split, errors, cycles, blind, lagging, leaderless, unlessSplit(votersDown), unlessSplit(votersMissing), followersBehind, storeDown, nearMemoryLimit, slow, largeMailboxes,
-  restarting, failing, backedUp, lostMessages, lostOnOlderNodes, failedCalls, stuckJobs, hotKeys, growing, conflicts, interrupted, left, dismissedNodes];
+  restarting, failing, backedUp, lostMessages, failedCalls, stuckJobs, hotKeys, growing, conflicts, interrupted, left, dismissedNodes];
 
 /** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {

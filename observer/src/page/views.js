@@ -13,7 +13,7 @@ const MAILBOX = [
   { key: 'dropped', title: 'Dropped', as: 'count', warn: 1 },
 ];
 
-/** The key of a singleton is one of its cluster names too. A node of an earlier release has no `cluster_names`. */
+/** The key of a singleton is one of its cluster names too. */
 const allNames = ({ key, cluster_names, names }) => [!` ${cluster_names ?? ''} `.includes(` ${key} `) && key, cluster_names, names].filter(Boolean).join(' ');
 const NAMES = { key: 'names', title: 'Key and names', long: true, show: allNames };
 const DOING = [
