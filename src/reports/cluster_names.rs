@@ -1,6 +1,7 @@
 //! The cluster names of local actors, for the reports about actors: those of the registry in every scope, and strong names.
 
 use starlings_replication::{Cell, Rows};
+#[cfg(feature = "tables")]
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use starlings_runtime::internal::transport::encode_cast;
-use starlings_runtime::{CallError, Items, Node, Pid, SpawnError, actor, remote};
+use starlings_runtime::{CallError, Items, Node, Pid, actor, remote};
 
 use crate::bridge::Bridge;
 use crate::fixture::{node, parts};

@@ -1,6 +1,5 @@
 //! How casts between two nodes are counted if they do not reach their actor.
 
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::services::Topic;
 use starlings_runtime::{Node, actor};
 

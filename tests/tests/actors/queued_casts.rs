@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{
     Backoff, CallError, CastError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, StartChildError,
     Supervisor, actor, spec,

@@ -19,7 +19,6 @@ use starlings::interop::actor_ref;
 use starlings::interop::ractor::ActorRef;
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 
 use self::actors::{HostedEcho, HostedTill, HostedWideScreen, Packing, TALLY, TillMsg};

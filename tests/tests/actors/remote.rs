@@ -1,6 +1,5 @@
 //! Tests of actors that are used from another node.
 
-use starlings_runtime::internal::transport::RequeueForTransport;
 use starlings_runtime::{AnyPid, CallError, CastError, ExitReason, NodeEvent, Pid, SpawnError};
 
 use crate::bridge::Bridge;

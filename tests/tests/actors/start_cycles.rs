@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{CallError, Cx, Node, Pid, Supervisor, actor, spec};
 
 use crate::fixture::node;

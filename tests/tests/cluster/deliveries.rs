@@ -8,7 +8,6 @@ use starlings::nodes::Recovery;
 use starlings::prelude::*;
 use starlings_fixtures::world::{fix_delay, plain, start};
 use starlings_fixtures::{connect, ms, secs, simulate};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

@@ -6,7 +6,6 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{DEADLINE, connect, ms, secs, simulate, simulate_races};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 use tokio::time::sleep;
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings_runtime::internal::transport::EnvelopeForTransport;
 
 use crate::senders::Kind;
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use starlings::actors::{ItemStream, StreamError};
 use starlings::prelude::*;
 use starlings_fixtures::ms;
-use starlings_runtime::internal::transport::EnvelopeForTransport;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use starlings::actors::DeadLetter;
 use starlings::prelude::*;
-use starlings_runtime::internal::transport::EnvelopeForTransport;
 use tokio::sync::broadcast;
 
 use crate::addresses::{Address, Route};

@@ -3,7 +3,6 @@
 use starlings::prelude::*;
 use starlings::supervision::{Backoff, spec_once};
 use starlings_fixtures::{ms, secs, seeds};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use super::host;

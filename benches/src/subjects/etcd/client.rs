@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use http::{HeaderMap, Request};
-use starlings::runtime::internal::durable::RefCallForDurable;
 use tokio::net::TcpStream;
 
 use super::protobuf::{Fields, Message};

@@ -7,7 +7,6 @@ use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_fixtures::{Counter, CounterMessage, CounterMethods as _, DEADLINE, Fallible, secs};
 use starlings_jobs::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 
 use crate::common::Task::{Sleep, Succeed};
 use crate::common::{Log, QUEUE, work};

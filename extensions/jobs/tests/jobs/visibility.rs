@@ -6,7 +6,6 @@ use parking_lot::Mutex;
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Succeed};

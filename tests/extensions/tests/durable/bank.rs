@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize};
 use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings_fixtures::{Fallible, secs};
-use starlings_runtime::internal::durable::NodeForDurable;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::{Runs, World};
 use tokio::time::sleep;
 

@@ -1,7 +1,6 @@
 //! Delivery leaves room for callers and healthy channels, and does not read the messages that wait behind failing ones.
 
 use starlings::NodeId;
-use starlings_runtime::internal::durable::NodeForDurable;
 use tokio::time::timeout;
 
 use super::pooled::Pooled;

@@ -1,7 +1,5 @@
 //! Messages that cannot be delivered stay stored, are reported, and can be retried or discarded.
 
-use starlings_runtime::internal::inspection::NodeForInspection;
-
 use super::*;
 
 #[test]

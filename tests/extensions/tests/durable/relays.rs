@@ -1,7 +1,6 @@
 //! Sends between actors that have different stores.
 
 use starlings::tables::durable::DurableError;
-use starlings_runtime::internal::durable::NodeForDurable;
 
 use super::*;
 

@@ -1,7 +1,6 @@
 //! Messages and request IDs as rows: commits in doubt, limits, expiry, and the copy to a database.
 
 use starlings::store::{RowRange, RowTable, StateKey};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::DatabaseFault;
 
 use super::*;

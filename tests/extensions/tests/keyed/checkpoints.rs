@@ -26,7 +26,6 @@ use starlings::prelude::*;
 use starlings::timers::Timeout;
 use starlings::{HandedOn, NodeBuilder};
 use starlings_fixtures::{Fallible, ms, secs, seeds};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 use tokio::time::sleep;
 

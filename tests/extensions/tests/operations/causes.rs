@@ -4,7 +4,6 @@ use std::fmt::Display;
 
 use starlings::prelude::*;
 use starlings_fixtures::supervise;
-use starlings_runtime::internal::hosting::SpawnErrorForHosting;
 use tokio::time::Instant;
 
 const TROUBLESHOOTING: &str = include_str!("../../../../docs/troubleshooting.md");

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings_fixtures::{ms, secs};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::{Instant, sleep, timeout};
 
 type Steps = Arc<AtomicU32>;

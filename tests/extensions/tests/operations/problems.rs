@@ -5,7 +5,6 @@ use std::time::Duration;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, alone, paused};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::services::Topic;
 use tokio::time::timeout;
 

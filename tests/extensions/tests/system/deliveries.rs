@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use starlings::nodes::NodeInstance;
 use starlings::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::services::Topic;
 use starlings_testing::World;
 use tokio::time::sleep;

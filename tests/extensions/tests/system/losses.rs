@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use starlings::nodes::NodeInstance;
 use starlings::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::internal::services::Topic;
 
 use crate::history::{Answer, History, RequestId};

@@ -8,7 +8,6 @@ use starlings::until;
 use starlings_fixtures::world::plain;
 use starlings_fixtures::{DEADLINE, seeds};
 use starlings_pubsub::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::{sleep, timeout};
 
 use super::common::{counted, lost, next, published, rest, rows};

@@ -7,7 +7,6 @@ use starlings::prelude::*;
 use starlings_fixtures::DEADLINE;
 use starlings_pubsub::Subscription;
 use starlings_pubsub::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::timeout;
 
 pub(crate) async fn alone() -> Node {

@@ -8,7 +8,6 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::{COOKIE, alone};
 use starlings_observer::Observer;
-use starlings_runtime::internal::services::NodeForServices;
 
 use crate::browser::Browser;
 use crate::shop::Shop;

@@ -5,7 +5,6 @@ use starlings::NamesError;
 use starlings::prelude::*;
 use starlings_fixtures::world::{fix_delay, mesh, simulate_races};
 use starlings_fixtures::{ms, on_all, secs, simulate};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};

@@ -1,7 +1,6 @@
 //! A worker on which every step fails, and the order of retries.
 
 use starlings_fixtures::{ms, seeds};
-use starlings_runtime::internal::inspection::NodeForInspection;
 
 use super::*;
 

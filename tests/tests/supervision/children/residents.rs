@@ -2,7 +2,6 @@
 
 use starlings::inspection::Query;
 use starlings_fixtures::seeds;
-use starlings_runtime::internal::inspection::NodeForInspection;
 
 use super::*;
 

@@ -1,8 +1,6 @@
 //! The normal end of a resident is no fault, unless it leaves a cast that was addressed to it.
 
 use starlings::actors::DeadLetterReason;
-use starlings_runtime::internal::hosting::SpawnErrorForHosting;
-use starlings_runtime::internal::inspection::NodeForInspection;
 
 use super::*;
 

@@ -1,7 +1,6 @@
 //! Crashes of residents, lost nodes and partitions.
 
 use starlings::inspection::Query;
-use starlings_runtime::internal::inspection::NodeForInspection;
 
 use super::*;
 

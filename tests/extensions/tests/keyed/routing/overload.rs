@@ -3,7 +3,6 @@
 use starlings::prelude::*;
 use starlings_fixtures::world::{cluster, mesh, simulate};
 use starlings_fixtures::{DEADLINE, alone, ms, secs};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::{Instant, sleep, timeout};
 
 struct Busy;

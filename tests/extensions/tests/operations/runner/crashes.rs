@@ -7,7 +7,6 @@ use starlings::prelude::*;
 use starlings::supervision::SupervisorSpec;
 use starlings_runner::{Runner, StartError};
 use starlings_runtime::internal::builder::NodeForBuilder;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::World;
 use tokio::time::sleep;
 

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::SeqCst;
 use futures_util::{StreamExt, stream};
 use starlings::prelude::*;
 use starlings_fixtures::{ms, secs, simulate};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use super::{Stage, StageMethods, draining, stage, time_of};

@@ -7,7 +7,6 @@ use futures_util::{StreamExt, stream};
 use starlings::prelude::*;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use super::{Tally, draining, time_of};

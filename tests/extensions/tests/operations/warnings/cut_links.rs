@@ -3,7 +3,6 @@
 use starlings::prelude::*;
 use starlings_fixtures::world::{mesh, silence};
 use starlings_fixtures::{secs, simulate};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use super::Warnings;

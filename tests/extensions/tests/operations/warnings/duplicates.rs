@@ -5,7 +5,6 @@ use starlings::pipe::{MemoryNetwork, Pipe as _};
 use starlings::prelude::*;
 use starlings_fixtures::{paused, secs};
 use starlings_runtime::internal::builder::NodeForBuilder;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional, join};
 use tokio::time::{sleep, timeout};
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings_fixtures::{paused, seeds};
-use starlings_runtime::internal::inspection::NodeForInspection;
 use tokio::time::sleep;
 
 use super::Warnings;

@@ -3,7 +3,6 @@
 use starlings_fixtures::seeds;
 use starlings_jobs::JobError;
 use starlings_jobs::prelude::*;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::DatabaseFault;
 
 use super::*;

@@ -1,7 +1,6 @@
 //! Which node may own the saved state of an actor type.
 
 use starlings_fixtures::seeds;
-use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_testing::DatabaseFault;
 use tokio::time::Instant;
 
