@@ -65,12 +65,15 @@ impl Client {
 
     pub async fn is_leader(&self) -> Result<bool> {
         const LEADER: u64 = 4;
-        let status = self.call("/etcdserverpb.Maintenance/Status", Message::default()).await?;
+        let status = self
+            .call("/etcdserverpb.Maintenance/Status", Message::default())
+            .await?;
         Ok(status.number(LEADER)? == status.nested(HEADER)?.number(MEMBER_ID)?)
     }
 
     pub async fn put(&self, key: &[u8], value: &[u8]) -> Result<()> {
-        self.call("/etcdserverpb.KV/Put", put_request(key, value)).await?;
+        self.call("/etcdserverpb.KV/Put", put_request(key, value))
+            .await?;
         Ok(())
     }
 
@@ -79,12 +82,18 @@ impl Client {
         const COUNT_ONLY: u64 = 9;
         const COUNT: u64 = 4;
         // A range from a zero byte to a zero byte stands for all keys.
-        let request = range_request(&[0]).bytes(RANGE_END, &[0]).number(COUNT_ONLY, 1);
-        self.call("/etcdserverpb.KV/Range", request).await?.number(COUNT)
+        let request = range_request(&[0])
+            .bytes(RANGE_END, &[0])
+            .number(COUNT_ONLY, 1);
+        self.call("/etcdserverpb.KV/Range", request)
+            .await?
+            .number(COUNT)
     }
 
     pub async fn counter(&self, key: &[u8]) -> Result<Counter> {
-        let found = self.call("/etcdserverpb.KV/Range", range_request(key)).await?;
+        let found = self
+            .call("/etcdserverpb.KV/Range", range_request(key))
+            .await?;
         Counter::in_range_response(&found)
     }
 
@@ -120,14 +129,18 @@ impl Client {
         const TTL: u64 = 1;
         const ID: u64 = 2;
         let request = Message::default().number(TTL, time.as_secs());
-        self.call("/etcdserverpb.Lease/LeaseGrant", request).await?.number(ID)
+        self.call("/etcdserverpb.Lease/LeaseGrant", request)
+            .await?
+            .number(ID)
     }
 
     pub async fn lock(&self, name: &str, lease: u64) -> Result<Grant> {
         const NAME: u64 = 1;
         const LEASE: u64 = 2;
         const KEY: u64 = 2;
-        let request = Message::default().bytes(NAME, name.as_bytes()).number(LEASE, lease);
+        let request = Message::default()
+            .bytes(NAME, name.as_bytes())
+            .number(LEASE, lease);
         let response = self.call("/v3lockpb.Lock/Lock", request).await?;
         Ok(Grant {
             key: response.bytes(KEY)?,
@@ -177,7 +190,10 @@ impl Counter {
         const VALUE: u64 = 5;
         let row = response.nested(KVS)?;
         let value = <[u8; 8]>::try_from(&row.bytes(VALUE)?[..])?;
-        Ok(Self { value: u64::from_be_bytes(value), revision: row.number(MOD_REVISION)? })
+        Ok(Self {
+            value: u64::from_be_bytes(value),
+            revision: row.number(MOD_REVISION)?,
+        })
     }
 }
 
@@ -199,7 +215,10 @@ fn revision_comparison(key: &[u8], revision: u64) -> Message {
     const MOD_REVISION: u64 = 6;
     /// The value of `TARGET` that selects `MOD_REVISION`.
     const MOD: u64 = 2;
-    Message::default().number(TARGET, MOD).bytes(KEY, key).number(MOD_REVISION, revision)
+    Message::default()
+        .number(TARGET, MOD)
+        .bytes(KEY, key)
+        .number(MOD_REVISION, revision)
 }
 
 fn check_status(method: &str, headers: &HeaderMap) -> Result<()> {

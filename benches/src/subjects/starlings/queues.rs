@@ -63,7 +63,9 @@ async fn empty(_job: Job, _number: u32, node: &Node) {
 
 #[remote(name = "bench.measure_queue")]
 async fn measure_remotely(node: &Node) -> Result<Figures, String> {
-    measure_on(node, Conditions::default()).await.map_err(|error| error.to_string())
+    measure_on(node, Conditions::default())
+        .await
+        .map_err(|error| error.to_string())
 }
 
 pub fn register(builder: NodeBuilder) -> NodeBuilder {
@@ -85,7 +87,11 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
             tables = tables.stored_in(path.join("tables"));
         }
         let node = Node::builder(VOTERS[0]).tables(tables).start().await?;
-        let delayed = if setup == Setup::FileWithDelayedJobs { DELAYED_JOBS } else { 0 };
+        let delayed = if setup == Setup::FileWithDelayedJobs {
+            DELAYED_JOBS
+        } else {
+            0
+        };
         let conditions = Conditions {
             delayed,
             lacks_prefetch: setup == Setup::FileWithoutPrefetch,
@@ -99,7 +105,10 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
 
 pub fn measure_on_postgres(folder: &Folder, lacks_prefetch: bool) -> child::Result<Figures> {
     let server = PostgresServer::start(folder.path())?;
-    let conditions = Conditions { lacks_prefetch, ..Conditions::on_postgres(&server) };
+    let conditions = Conditions {
+        lacks_prefetch,
+        ..Conditions::on_postgres(&server)
+    };
     let url = server.url();
     child::run(async move {
         let node = start_on_postgres(&url).await?;
@@ -135,7 +144,10 @@ async fn start_on_postgres(url: &str) -> child::Result<Node> {
 
 async fn start_queue(node: &Node) -> child::Result<()> {
     node.tables().all_voters_ready().await?;
-    Supervisor::one_for_one().child(Queue::new(QUEUE).into_child()).start(node).await?;
+    Supervisor::one_for_one()
+        .child(Queue::new(QUEUE).into_child())
+        .start(node)
+        .await?;
     Ok(())
 }
 
@@ -146,8 +158,15 @@ async fn measure_on(node: &Node, mut conditions: Conditions) -> child::Result<Fi
     let added_per_s = add_singly(node).await?;
     let with_few_slots = drain(node, SLOTS[0], &mut conditions).await?;
     add_singly(node).await?;
-    let drained_per_s = [with_few_slots, drain(node, SLOTS[1], &mut conditions).await?];
-    Ok(Figures { added_per_s, drained_per_s, idle_ms: idle_ms(node).await? })
+    let drained_per_s = [
+        with_few_slots,
+        drain(node, SLOTS[1], &mut conditions).await?,
+    ];
+    Ok(Figures {
+        added_per_s,
+        drained_per_s,
+        idle_ms: idle_ms(node).await?,
+    })
 }
 
 async fn add_singly(node: &Node) -> child::Result<f64> {
@@ -178,8 +197,11 @@ async fn add_delayed(node: &Node, count: u32) -> child::Result<()> {
 }
 
 async fn start_worker(node: &Node, slots: u32, prefetch: u32) -> child::Result<Pid<Supervisor>> {
-    let worker =
-        Worker::of(QUEUE).job(empty).slots(slots as usize).prefetch(prefetch as usize).into_child();
+    let worker = Worker::of(QUEUE)
+        .job(empty)
+        .slots(slots as usize)
+        .prefetch(prefetch as usize)
+        .into_child();
     Ok(Supervisor::one_for_one().child(worker).start(node).await?)
 }
 
@@ -202,7 +224,11 @@ async fn drain(node: &Node, slots: u32, conditions: &mut Conditions) -> child::R
     let drained_per_s = rate(JOBS.into(), start);
     let report = node.report(node.name(), Query::new("queues")).await?;
     for (column, count) in [("waiting", conditions.delayed), ("running", 0)] {
-        check(column, report.cell(0, column).unwrap_or(&Cell::Empty), &Cell::Count(count.into()))?;
+        check(
+            column,
+            report.cell(0, column).unwrap_or(&Cell::Empty),
+            &Cell::Count(count.into()),
+        )?;
     }
     Ok(drained_per_s)
 }
