@@ -3,7 +3,7 @@
 //! Needs the feature `commands`.
 
 mod json;
-mod server;
+pub(crate) mod server;
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,8 +13,7 @@ use serde::Serialize;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError, spec};
 
-#[doc(hidden)]
-pub use server::{COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, Typed};
+use server::{COMMANDS, CommandServer, Refusal, Typed};
 
 /// The result of a command as JSON, or the reason why it failed.
 type Answer = Result<String, Refusal>;

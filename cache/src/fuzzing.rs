@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::{Machine, Output};
+use starlings_replication::internal::proto::{Machine, Output};
 use starlings_runtime::NodeInstance;
 
 use crate::proto::state::{Now, Outbox, Put, State};

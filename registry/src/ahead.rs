@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_replication::AheadLog;
-use starlings_replication::proto::facts::Facts;
+use starlings_replication::internal::proto::facts::Facts;
+use starlings_replication::internal::services::AheadLog;
 use starlings_runtime::Node;
 use starlings_runtime::internal::services::Ahead;
 

@@ -1,6 +1,6 @@
 //! The state machines of the registries. They are pure, so they can be simulated completely.
 //!
-//! Both services publish facts about their node's actors through [`starlings_replication::proto::facts`].
+//! Both services publish facts about their node's actors through [`starlings_replication::internal::proto::facts`].
 
 mod exited;
 pub mod groups;

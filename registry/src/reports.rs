@@ -1,6 +1,7 @@
 //! The reports `names`, `groups` and `group_members`. They read the lookup tables, so that a long report blocks no
 //! registration.
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Reports, Rows};
 use starlings_runtime::Node;
 

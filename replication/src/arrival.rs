@@ -18,7 +18,6 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// What is missing, if the data has made no progress for 30 s.
-#[doc(hidden)]
 pub async fn while_arriving(
     node: &Node,
     services: &[Arc<dyn Service>],

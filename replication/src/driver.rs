@@ -174,13 +174,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 
     /// Refuses commands until [`Driver::resume`], without telling other nodes.
-    #[doc(hidden)]
     pub fn suspend(&self) {
         self.change_phase(Phase::Open, Phase::Suspended);
     }
 
     /// Accepts commands again after [`Driver::suspend`], unless the service has begun to shut down in the meantime.
-    #[doc(hidden)]
     pub fn resume(&self) {
         self.change_phase(Phase::Suspended, Phase::Open);
     }

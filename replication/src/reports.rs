@@ -69,9 +69,8 @@ impl Reports {
     }
 
     /// Returns the child spec of the server, for the supervisor of the node's built-in services.
-    #[doc(hidden)]
     #[must_use]
-    pub fn child() -> ChildSpec {
+    pub(crate) fn child() -> ChildSpec {
         Driver::child("reports", |node| Self::of(node).0)
     }
 
@@ -144,8 +143,7 @@ impl Reports {
 
     /// Produces a local report in the caller's task. This works even on a node that has no service thread and whose
     /// program is blocking.
-    #[doc(hidden)]
-    pub async fn make(&self, query: Query) -> Result<Report, ReportError> {
+    pub(crate) async fn make(&self, query: Query) -> Result<Report, ReportError> {
         let (source, rows) = self.0.effects().begin(query)?;
         fill(self.0.node().clone(), &source, rows).await
     }
@@ -221,8 +219,7 @@ async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportE
 
 impl Rows {
     /// Pushes rows on one of this platform's threads for blocking work, so that the service thread continues.
-    #[doc(hidden)]
-    pub async fn aside_on(
+    pub(crate) async fn aside_on(
         mut self,
         platform: &Platform,
         fill: impl FnOnce(&mut Self) + Send + 'static,

@@ -70,7 +70,6 @@ pub(crate) fn child_on(is_on_service_thread: bool, id: String, service: Arc<Open
 ///
 /// Starting or stopping the server does not open or close the service. While the server is not running, an open service
 /// still accepts commands, but sends nothing.
-#[doc(hidden)]
 #[must_use]
 pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
     let open = Arc::new(move |_: &Node| Arc::clone(&service));
@@ -78,14 +77,12 @@ pub fn detached_child(service: Arc<dyn Service>) -> ChildSpec {
 }
 
 /// Lets the service of a [`detached_child`] accept commands, and announces it to other nodes.
-#[doc(hidden)]
 pub fn open_service(node: &Node, service: &Arc<dyn Service>) {
     Services::of(node).open(service);
 }
 
 /// Makes the service of a [`detached_child`] refuse commands and leave gracefully. The service's server must keep running
 /// until this function returns.
-#[doc(hidden)]
 pub async fn close_service(node: &Node, service: &Arc<dyn Service>) {
     leave_services(node, std::slice::from_ref(service)).await;
     Services::of(node).close(service);

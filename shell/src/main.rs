@@ -268,7 +268,7 @@ async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
     } else if args.discover.is_empty() {
         // A peer without a name adds a strategy, which would keep the node from reading the variable itself.
         let urls = std::env::var("STARLINGS_DISCOVER").unwrap_or_default();
-        for url in starlings::discovery::split_urls(&urls) {
+        for url in starlings::internal::shell::split_urls(&urls) {
             builder = builder.discover(url);
         }
     }

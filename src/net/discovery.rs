@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use starlings_discovery::{
-    Discovery, DiscoveryStrategy, LocalNode, Locator, Machine, Mapper, NAMES_PURPOSE, PURPOSE,
-    StrategyStatus, UrlError, parse,
+use starlings_discovery::internal::builder::{
+    Discovery, LocalNodeForBuilder, Locator, Mapper, NAMES_PURPOSE, PURPOSE, parse,
 };
+use starlings_discovery::{DiscoveryStrategy, LocalNode, Machine, StrategyStatus, UrlError};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Node};
-use starlings_transport::{Transport, reconnect};
+use starlings_transport::internal::builder::{Transport, reconnect};
 
 /// The environment variable with the strategies of a node that has none configured, as URLs separated by commas or white space.
 const DISCOVER: &str = "STARLINGS_DISCOVER";
@@ -53,7 +53,7 @@ impl DiscoveryConfig {
         let Self { mut urls, mut strategies, port_mapper } = self;
         if urls.is_empty() && strategies.is_empty() {
             let found = std::env::var(DISCOVER).unwrap_or_default();
-            urls.extend(starlings_discovery::split_urls(&found));
+            urls.extend(starlings_discovery::internal::builder::split_urls(&found));
         }
         for url in urls {
             strategies.push(parse(&url)?);

@@ -36,7 +36,6 @@ impl ForgetNode for Node {
 ///
 /// # Errors
 /// Any [`ForgetError`].
-#[doc(hidden)]
 pub async fn forget_on(
     node: &Node,
     coordinator: &NodeId,

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use starlings_discovery::{Ipv4Listener, is_local};
+use starlings_discovery::internal::builder::{Ipv4Listener, is_local};
 use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Escaped, Node, NodeId};
-use starlings_transport::Responder;
+use starlings_transport::internal::builder::Responder;
 
 use super::duplicates;
 use crate::working::{NotWorking, NotWorkingKind};
@@ -90,7 +90,6 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
 ///
 /// # Errors
 /// Nobody answers there, another node, or a later process with this node's name.
-#[doc(hidden)]
 pub async fn check_address(node: &Node, address: &str) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
     let why = match transport.probe(address.to_owned()).await {

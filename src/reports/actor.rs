@@ -2,6 +2,7 @@
 //!
 //! A cell cannot hold a list, so the actor's names and links continue in the rows after the first.
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};

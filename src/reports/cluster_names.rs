@@ -1,5 +1,6 @@
 //! The cluster names of local actors, for the reports about actors: those of the registry in every scope, and strong names.
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Rows};
 #[cfg(feature = "tables")]
 use starlings_runtime::internal::services::NodeForServices;
@@ -11,7 +12,7 @@ const NAMES_IN_CELL_MAX: usize = 16;
 /// Looks up names for one report.
 pub(super) struct ClusterNames {
     #[cfg(feature = "registry")]
-    registered: starlings_registry::HeldNames,
+    registered: starlings_registry::internal::builder::HeldNames,
     #[cfg(feature = "tables")]
     strong: Option<std::sync::Arc<starlings_tables::HeldStrongNames>>,
 }
@@ -52,7 +53,7 @@ impl ClusterNames {
         let _ = node;
         Self {
             #[cfg(feature = "registry")]
-            registered: starlings_registry::HeldNames::on(node),
+            registered: starlings_registry::internal::builder::HeldNames::on(node),
             #[cfg(feature = "tables")]
             strong: node.find_extension(),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Reports};
 use starlings_runtime::Node;
 use starlings_runtime::internal::inspection::NodeForInspection;

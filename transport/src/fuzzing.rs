@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use crate::cookie::Cookie;
+use crate::cookie::{Cookie, PROOF_BYTES, Prover, Said};
 use crate::frame::{self, Envelopes, Frames};
 use crate::pack;
 #[cfg(feature = "tls")]
@@ -24,6 +24,12 @@ pub use crate::proto::session::{Facts, IdleRules, Input, Output, Sequence, State
 #[must_use]
 pub fn named(binding: Binding, certificate: &[u8]) -> Option<PeerIdentity> {
     credentials::named(binding, certificate)
+}
+
+/// The proof that a peer with this cookie sends in its handshake.
+#[must_use]
+pub fn prove(cookie: &Cookie, prover: Prover, said: Said<'_>) -> [u8; PROOF_BYTES] {
+    cookie.prove(prover, said)
 }
 
 /// A frame: its sequence number, the byte of its kind, whether it is packed, its body.

@@ -29,7 +29,6 @@ const START_NODE: &str = "start that node, or correct its address";
 const CHECK_NETWORK: &str = "check that node's machine, its address, and the network to it";
 
 /// A node that is kept connected, and whose address has refused the latest dial or has not answered it.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct FailedDial {

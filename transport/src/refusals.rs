@@ -19,7 +19,7 @@ pub(crate) fn is_closed_by_peer(error: &io::Error) -> bool {
 
 /// The rejected connections of one node. The node's listener and the pipe below it share one value.
 #[derive(Debug, Clone, Default)]
-pub struct Refusals(Arc<Shared>);
+pub(crate) struct Refusals(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {

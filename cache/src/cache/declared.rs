@@ -5,7 +5,6 @@ use starlings_runtime::{ChildSpec, Cx, ExitReason, actor, spec};
 use super::OpenCaches as _;
 
 /// Returns a child that opens a cache, so that its later siblings start only once the cache is open.
-#[doc(hidden)]
 #[must_use]
 pub fn opening_child(name: &str) -> ChildSpec {
     spec::<Opener>(name.to_owned()).id(format!("open-cache/{name}")).temporary()

@@ -1,7 +1,6 @@
 //! The error of the operations on a cache.
 
 use starlings_replication::KeyError;
-use starlings_replication::proto::subscriptions::TooMany;
 use starlings_runtime::{Escaped, ExitReason};
 
 use super::{CACHE_NAME_BYTES_MAX, WATCHES_MAX};
@@ -61,11 +60,4 @@ pub enum CacheError {
         /// The number of nodes that were required.
         needs: usize,
     },
-}
-
-#[doc(hidden)]
-impl From<TooMany> for CacheError {
-    fn from(_: TooMany) -> Self {
-        Self::TooManyWatches
-    }
 }

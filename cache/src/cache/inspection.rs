@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, Node, NodeId, Reply};

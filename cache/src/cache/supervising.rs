@@ -15,7 +15,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_replication::{Service, detached_child};
+use starlings_replication::Service;
+use starlings_replication::internal::services::detached_child;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem, RetryPolicy};
 use starlings_runtime::{
@@ -46,7 +47,7 @@ struct Supervised {
 
 /// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
 #[must_use]
-pub fn children() -> ChildSpec {
+pub(super) fn children() -> ChildSpec {
     let custodian = spec::<Custodian>(()).id("custodian");
     // Giving up on one cache would stop all others, so delays limit the restarts instead.
     let supervisor =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_replication::proto::subscriptions::TooMany;
+use starlings_replication::internal::proto::subscriptions::TooMany;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 
@@ -14,7 +14,8 @@ use crate::proto::table::Table;
 use crate::proto::watches::Changes;
 
 /// The maximum number of watches of one cache on one node. Further watches fail with `TooManyWatches`.
-pub const WATCHES_MAX: usize = starlings_replication::proto::subscriptions::SUBSCRIPTIONS_MAX;
+pub const WATCHES_MAX: usize =
+    starlings_replication::internal::proto::subscriptions::SUBSCRIPTIONS_MAX;
 
 /// Identifies a watch of a cache on its node. Ids are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -126,9 +127,9 @@ impl Cache {
         let pid = subscriber.clone();
         let followed = keys.clone();
         let watch = self.apply(|state, _, _| {
-            let watch = state.watch(followed, pid)?;
+            let watch = state.watch(followed, pid).map_err(|TooMany| CacheError::TooManyWatches)?;
             state.hold(watch);
-            Ok::<_, TooMany>(watch)
+            Ok::<_, CacheError>(watch)
         })??;
         self.driver.follow(&subscriber);
         let mut entries = entries_of(&self.table, &keys);

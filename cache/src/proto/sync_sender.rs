@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::Output;
-use starlings_replication::proto::batch::{Batch, Message, Need};
-use starlings_replication::proto::readers::{Have as Cursor, Readers};
+use starlings_replication::internal::proto::Output;
+use starlings_replication::internal::proto::batch::{Batch, Message, Need};
+use starlings_replication::internal::proto::readers::{Have as Cursor, Readers};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
+use starlings_replication::internal::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::RetryPolicy;

@@ -6,6 +6,7 @@
 use std::future::IntoFuture;
 use std::time::Duration;
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Rows};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, ExitReason, Node};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_replication::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::batch::{Batch, Need};
 use starlings_runtime::internal::hosting::{CAST_WAIT_MAX, Encoded};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, CALL_TIMEOUT_DEFAULT, CallError, Node, NodeId, NodeInstance};
@@ -111,8 +111,13 @@ async fn ask<T: DeserializeOwned>(
         serving::answer(node, target, &question).await
     } else {
         let timeout = work_time + CALL_TIMEOUT_DEFAULT;
-        let asked =
-            starlings_replication::ask_within(node, target, SERVICE_NAME, question, timeout);
+        let asked = starlings_replication::internal::services::ask_within(
+            node,
+            target,
+            SERVICE_NAME,
+            question,
+            timeout,
+        );
         asked.await.map_err(ControlError::Call)?
     };
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_replication::proto::{Machine, Output};
+use starlings_replication::internal::proto::{Machine, Output};
 use starlings_runtime::AnyPid;
 
 use crate::KindInfo;

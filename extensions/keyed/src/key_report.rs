@@ -3,6 +3,7 @@
 //! It looks at the node's actors instead of asking the host. So it never starts an actor, finds an instance that is slow
 //! to exit after its shard has left, and works while the program blocks its threads.
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::internal::inspection::NodeForInspection;
 use starlings_runtime::{AnyPid, Node};

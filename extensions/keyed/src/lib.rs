@@ -22,15 +22,16 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_types))]
 
-mod checkpoint;
 #[doc(hidden)]
-pub mod control;
+pub mod internal;
+
+mod checkpoint;
+mod control;
 mod error;
 mod evacuate;
 mod fate;
 #[cfg(starlings_fuzz)]
-#[doc(hidden)]
-pub mod fuzzing;
+mod fuzzing;
 mod host;
 mod key_report;
 mod kind;
@@ -51,8 +52,6 @@ pub use fate::ResidentContext;
 pub use kind::{KeyedActors, Kind};
 pub use proto::resident::ResidentFate;
 pub use proto::{KindInfo, Move, MoveCause, RebalanceStatus};
-#[doc(hidden)]
-pub use service::{child, install};
 pub use spec::Keyed;
 pub use stats::HostStats;
 pub use via::ViaKey;

@@ -43,8 +43,8 @@ mod wire;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, Value};
-use starlings_replication::proto::Output;
+use starlings_registry::internal::keyed::names::{self, Value};
+use starlings_replication::internal::proto::Output;
 use starlings_runtime::internal::hosting::Changes;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
-use starlings_registry::{Key, log_dropped};
+use starlings_registry::Key;
+use starlings_registry::internal::keyed::log_dropped;
+use starlings_registry::internal::keyed::names::RELAY_REQUESTS_SINCE;
 use starlings_replication::{Driver, Effects, Service};
 use starlings_runtime::internal::hosting::{Locator, NodeForHosting, ShardsPort};
 use starlings_runtime::internal::ordered::OrdMap;
@@ -94,7 +95,7 @@ pub fn install(node: &Node) -> ChildSpec {
 
 /// The server of the service, to stand under the node's own supervisor.
 #[must_use]
-pub fn child() -> ChildSpec {
+pub(crate) fn child() -> ChildSpec {
     starlings_replication::child("keyed", |node| of(node) as Arc<dyn Service>)
 }
 

@@ -1,6 +1,6 @@
 //! Discovery through the table `starlings.nodes`.
 
-use starlings_discovery::proto::places::DiscoveredNode;
+use starlings_discovery::DiscoveredNode;
 use starlings_discovery::{DiscoveryError, DiscoveryStrategy, LocalNode};
 use starlings_runtime::BoxFuture;
 use starlings_tables::store::DatabaseError;

@@ -1,7 +1,7 @@
 //! Why an operation on a topic or on presence fails.
 
 use starlings_replication::Closed;
-use starlings_replication::proto::facts::TooManyFacts;
+use starlings_replication::internal::proto::facts::TooManyFacts;
 use starlings_runtime::Escaped;
 
 use crate::NAME_BYTES_MAX;

@@ -1,6 +1,6 @@
 //! The state machines of this crate, for the fuzz targets.
 
-use starlings_replication::proto::Machine;
+use starlings_replication::internal::proto::Machine;
 use starlings_runtime::AnyPid;
 
 use crate::proto::name::Name;

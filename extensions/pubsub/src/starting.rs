@@ -3,8 +3,9 @@
 use std::sync::{Arc, Once};
 use std::task::{Context, Waker};
 
-use starlings_replication::proto::Machine;
-use starlings_replication::{Driver, Effects, Service, open_service};
+use starlings_replication::internal::proto::Machine;
+use starlings_replication::internal::services::open_service;
+use starlings_replication::{Driver, Effects, Service};
 use starlings_runtime::Node;
 use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem};
 

@@ -1,6 +1,6 @@
 //! Discovery through a hash of the nodes' addresses.
 
-use starlings_discovery::proto::places::DiscoveredNode;
+use starlings_discovery::DiscoveredNode;
 use starlings_discovery::{DiscoveryError, DiscoveryStrategy, LocalNode};
 use starlings_runtime::BoxFuture;
 

@@ -38,7 +38,7 @@ fn check_network(settings: &mut Settings) {
         settings.refusals.push(error.to_string());
     }
 
-    let strategies = settings.list("DISCOVER").map(starlings_discovery::parse);
+    let strategies = settings.list("DISCOVER").map(starlings_discovery::internal::builder::parse);
     for error in strategies.filter_map(Result::err).collect::<Vec<_>>() {
         settings.refuse(format_args!("DISCOVER cannot be used: {error}"));
     }

@@ -29,7 +29,7 @@ pub mod rows;
 pub mod store;
 pub mod wire;
 
-pub use starlings_replication::proto::tree;
+pub use starlings_replication::internal::proto::tree;
 
 mod client;
 mod departure;

@@ -33,6 +33,7 @@ use samples::{Sample, StoredType, Stores, Writer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
+use starlings::internal::testing::NodeBuilderForTesting;
 use starlings::tables::TableKey;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::simulator::{Interface, OperationKind};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use starlings_replication::Service as _;
-use starlings_replication::proto::Output;
+use starlings_replication::internal::proto::Output;
 use starlings_runtime::internal::builder::NodeParts;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ExitReason, Incarnation, Node, NodeInstance, actor};

@@ -87,7 +87,6 @@ impl Successors {
 }
 
 /// Logs and reports that handoff values were lost.
-#[doc(hidden)]
 pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
     let what = "an actor's handoff state was lost before a successor received it";
     tracing::warn!(node = %node.name(), name = %Escaped(name), count, why, "{what}");

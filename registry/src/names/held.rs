@@ -10,7 +10,6 @@ use crate::DEFAULT_SCOPE;
 use crate::proto::names::State;
 
 /// Looks up the names of local actors in the scopes in which a node had published anything when this was created.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct HeldNames(Vec<Arc<Driver<State, NamesEffects>>>);
 

@@ -24,9 +24,8 @@ impl Names {
     }
 
     /// Returns the locator of this scope.
-    #[doc(hidden)]
     #[must_use]
-    pub fn locator(&self) -> Arc<dyn Locator> {
+    pub(crate) fn locator(&self) -> Arc<dyn Locator> {
         Arc::new(NameLocator(self.clone()))
     }
 

@@ -21,11 +21,9 @@ use crate::groups::Groups;
 use crate::key::{Key, Metadata};
 
 /// The scope of the groups of candidates.
-#[doc(hidden)]
 pub const STANDBYS_SCOPE: &str = "starlings.standbys";
 
 /// The candidates for a name, with their standings.
-#[doc(hidden)]
 #[must_use]
 pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
     let members = Groups::in_scope(node, STANDBYS_SCOPE).snapshot(name);

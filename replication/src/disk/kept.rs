@@ -103,7 +103,6 @@ pub fn place_of(path: &Path) -> io::Result<PathBuf> {
 ///
 /// # Errors
 /// Fails if the current directory cannot be determined.
-#[doc(hidden)]
 pub fn place_on(platform: &Platform, path: &Path) -> io::Result<PathBuf> {
     if platform.simulator().is_some() { std::path::absolute(path) } else { place_of(path) }
 }
@@ -114,7 +113,6 @@ impl Kept {
     ///
     /// # Errors
     /// Any I/O error.
-    #[doc(hidden)]
     pub fn open_on(
         platform: &Platform,
         path: &Path,
@@ -172,7 +170,6 @@ impl Kept {
     }
 
     /// Returns the same file without its first `bytes`. Locks still apply to the whole file.
-    #[doc(hidden)]
     #[must_use]
     pub fn skip(&self, bytes: u64) -> Self {
         Self { offset: self.offset + bytes, ..self.clone() }

@@ -260,36 +260,31 @@ impl Rows {
     }
 
     /// Returns the filter of the query. It is for a report that shortens a cell, and must keep the part that matches.
-    #[doc(hidden)]
     #[must_use]
-    pub fn filter(&self) -> Option<&str> {
+    pub(crate) fn filter(&self) -> Option<&str> {
         self.filter.as_ref().map(|filter| filter.text.as_str())
     }
 
     /// Whether the cells of a column can affect which rows the query selects.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_selected_by(&self, column: &str) -> bool {
+    pub(crate) fn is_selected_by(&self, column: &str) -> bool {
         let sorted_by = self.sort_by.and_then(|at| self.report.columns.get(at));
         self.filter.is_some() || sorted_by.is_some_and(|name| name == column)
     }
 
     /// Returns the rows that the query selects so far. It is for a report that fills in a costly cell last.
-    #[doc(hidden)]
-    pub fn selected_mut(&mut self) -> &mut [Vec<Cell>] {
+    pub(crate) fn selected_mut(&mut self) -> &mut [Vec<Cell>] {
         self.cut();
         &mut self.report.rows
     }
 
     /// Returns the filter of the query, and stops applying it to rows. It is for a report that looks its subject up.
-    #[doc(hidden)]
-    pub fn take_filter(&mut self) -> Option<String> {
+    pub(crate) fn take_filter(&mut self) -> Option<String> {
         self.filter.take().map(|filter| filter.text)
     }
 
     /// Adds rows to the [total](Report::total) that were not pushed. It is for a report that looks up only one page.
-    #[doc(hidden)]
-    pub const fn count_omitted(&mut self, rows: usize) {
+    pub(crate) const fn count_omitted(&mut self, rows: usize) {
         self.report.total += rows as u64;
     }
 

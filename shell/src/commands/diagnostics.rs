@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use starlings::inspection::{Cell, Query, Report, is_internal_type};
+use starlings::inspection::{Cell, Query, Report};
+use starlings::internal::observer::is_internal_type;
 use starlings::runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings::{Node, NodeExt as _, NodeId};
 use tokio::task::JoinSet;

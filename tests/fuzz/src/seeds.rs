@@ -2,18 +2,18 @@
 
 use starlings_runtime::internal::fuzzing;
 use starlings_runtime::{AnyPid, append};
-use starlings_transport::fuzzing::{
+use starlings_transport::internal::fuzzing::{
     admitted, body, datagram, datagram_parts, frame, named, pack, proxy_answer,
     resumption_messages, unwrapped,
 };
-use starlings_transport::pipe::Binding;
-use starlings_transport::proto::handshake::{ListenerInput, Output};
-use starlings_transport::proto::membership::{
+use starlings_transport::internal::tests::handshake::{ListenerInput, Output};
+use starlings_transport::internal::tests::membership::{
     Fact, MEMBERSHIP_VERSION, Message as MembershipMessage, Update,
 };
-use starlings_transport::wire::{
+use starlings_transport::internal::tests::wire::{
     After, Fragment, FragmentStart, Goodbye, Handshake, Idle, NewPulse, Opening, Pulse, Refusal,
 };
+use starlings_transport::pipe::Binding;
 
 use crate::joined;
 use crate::targets::handshake::{dialler, instance, listener};
@@ -218,7 +218,8 @@ pub fn check() {
         assert!(datagram.is_empty() || datagram_parts(&datagram).is_some(), "{datagram:?}");
     }
     for stream in frames() {
-        let (cut, is_broken) = starlings_transport::fuzzing::cut(&stream[1..], usize::MAX);
+        let (cut, is_broken) =
+            starlings_transport::internal::fuzzing::cut(&stream[1..], usize::MAX);
         assert!(cut.len() == 6 && !is_broken, "{cut:?}");
     }
     services::check();
@@ -226,7 +227,7 @@ pub fn check() {
     storage::check();
     named::check();
     for message in mesh().into_iter().flat_map(taken) {
-        let mut node = starlings_discovery::fuzzing::Mesh::new(&instance("a@h").node);
+        let mut node = starlings_discovery::internal::fuzzing::Mesh::new(&instance("a@h").node);
         assert!(node.receive(&instance("b@h"), &message), "{message:?}");
     }
     let through = proxy().iter().filter_map(|answer| proxy_answer(answer, 1)).collect::<Vec<_>>();

@@ -10,7 +10,8 @@ use starlings_replication::{Services, announce};
 use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
 use starlings_runtime::internal::transport::Carrier;
 use starlings_runtime::{Incarnation, NodeInstance};
-use starlings_transport::{Cookie, Transport, TransportConfig};
+use starlings_transport::Cookie;
+use starlings_transport::internal::builder::{Transport, TransportConfig};
 
 struct Worker;
 

@@ -3,6 +3,7 @@
 mod placement;
 mod zones;
 
+use starlings::internal::runner::NodeBuilderForRunner;
 use starlings::nodes::{NodeBuilder, StartNodeError};
 use starlings::prelude::*;
 use starlings_fixtures::world::plain;

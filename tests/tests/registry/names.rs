@@ -15,7 +15,7 @@ use starlings::prelude::*;
 use starlings::{NameError, NamesError, until};
 use starlings_fixtures::world::{cluster, sever, start};
 use starlings_fixtures::{DEADLINE, connect, memory, on_all, paused, simulate};
-use starlings_registry::proto::names::seniority::LEVEL_MIN;
+use starlings_registry::internal::keyed::names::seniority::LEVEL_MIN;
 use tokio::time::Instant;
 
 /// Enough rounds to expose a race between two threads.

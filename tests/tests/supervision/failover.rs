@@ -9,7 +9,7 @@ use starlings::supervision::ChildSpec;
 use starlings::{Pick, until};
 use starlings_fixtures::world::{cluster, sever, start, start_with};
 use starlings_fixtures::{DEADLINE, connect, on_all, simulate};
-use starlings_registry::candidates;
+use starlings_registry::internal::builder::candidates;
 
 /// The events of the leaders on all nodes, and the number of upcoming starts that must fail.
 #[derive(Clone, Default)]

@@ -9,7 +9,7 @@ use starlings::supervision::ChildSpec;
 use starlings::{HandOnError, HandedOn, until};
 use starlings_fixtures::world::{cluster, sever, start};
 use starlings_fixtures::{DEADLINE, connect, on_all, simulate};
-use starlings_registry::candidates;
+use starlings_registry::internal::builder::candidates;
 
 /// How many of the next starts fail, after reading the handoff state.
 type Failures = Arc<AtomicUsize>;

@@ -387,8 +387,11 @@ fn one_word_for_one_idea() {
         "examples",
     ];
     for (path, text) in sources(&folders) {
-        // TCP keepalive is the operating system's own term, and `ActorRef` is ractor's, so they are allowed.
+        // TCP keepalive is the operating system's own term, `KeepAlive` is axum's, and `ActorRef` is ractor's, so they are allowed.
         let mut text = text.to_lowercase().replace("tcpkeepalive", "").replace("tcp_keepalive", "");
+        if text.contains("axum::response::sse") {
+            text = text.replace("keepalive", "");
+        }
         if path.contains("interop") || path == "src/api.rs" {
             text = text.replace("actor_ref", "");
         }

@@ -13,7 +13,7 @@ use starlings_replication::Services;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{ChildSpec, Cx, Node, NodeInstance, Timeout, actor, spec};
-use starlings_transport::{Transport, reconnect};
+use starlings_transport::internal::builder::{Transport, reconnect};
 
 /// How often the member list is compared with the followed nodes. A name that is registered in between can take this
 /// long to appear on other nodes. This is a poll, because a permanent waiter would slow down every change of a service.

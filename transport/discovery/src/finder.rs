@@ -10,12 +10,12 @@ use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     Backoff, ChildSpec, Cx, DownReason, NodeEvent, NodeId, TaskDone, TaskRef, Timeout, actor, spec,
 };
-use starlings_transport::{Responder, Transport};
+use starlings_transport::internal::builder::{Responder, Transport};
 use tokio::net::lookup_host;
 use tokio::time::Instant;
 
+use crate::interfaces::is_local;
 use crate::ipv6::Ipv4Listener;
-use crate::is_local;
 use crate::proto::places::{DiscoveredNode, Input, Output, State};
 use crate::strategy::{DiscoveryError, DiscoveryStrategy, LocalNode};
 
@@ -88,7 +88,6 @@ impl Discovery {
     }
 
     /// Returns an address at which a process answers that has this node's name, and started later.
-    #[doc(hidden)]
     #[must_use]
     pub fn later_duplicate(&self) -> Option<String> {
         self.state.lock().later_duplicate().map(str::to_owned)

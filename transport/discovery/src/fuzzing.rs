@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{NodeId, NodeInstance};
 

@@ -2,12 +2,11 @@
 
 use std::net::SocketAddr;
 
-use starlings_transport::Transport;
+use starlings_transport::internal::builder::Transport;
 
-use crate::is_local;
+use crate::interfaces::is_local;
 
 /// The listener of a node on all IPv4 addresses.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct Ipv4Listener {
     port: u16,

@@ -17,13 +17,14 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_types))]
 
 #[doc(hidden)]
-pub mod proto;
+pub mod internal;
+
+mod proto;
 
 mod contacts;
 mod finder;
 #[cfg(starlings_fuzz)]
-#[doc(hidden)]
-pub mod fuzzing;
+mod fuzzing;
 mod interfaces;
 mod ipv6;
 mod mapper;
@@ -32,17 +33,13 @@ mod strategy;
 #[cfg(test)]
 mod testing;
 
-pub use contacts::{contacts, meet_members};
-pub use finder::{Discovery, StrategyStatus};
-pub use interfaces::is_local;
-pub use ipv6::Ipv4Listener;
-pub use mapper::{Locator, Mapper, NAMES_PORT, NAMES_PURPOSE, NamedNode, names_at};
-pub use mesh::mesh;
+pub use finder::StrategyStatus;
+pub use mapper::{NAMES_PORT, NamedNode, names_at};
+pub use proto::places::DiscoveredNode;
 #[cfg(feature = "dns")]
 pub use strategy::DnsQuery;
 pub use strategy::{
-    DiscoveryError, DiscoveryStrategy, Dns, Hosts, LocalNode, Machine, Multicast, PURPOSE,
-    UrlError, parse, split_urls,
+    DiscoveryError, DiscoveryStrategy, Dns, Hosts, LocalNode, Machine, Multicast, UrlError,
 };
 #[cfg(feature = "kubernetes")]
 pub use strategy::{Kubernetes, Rancher};

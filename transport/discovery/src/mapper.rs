@@ -24,7 +24,7 @@ use starlings_runtime::internal::services::{LogLimit, LogRate, RetryPolicy};
 use starlings_runtime::{
     BoxFuture, ChildSpec, Cx, ExitReason, NodeId, NodeInstance, TaskDone, actor, spec,
 };
-use starlings_transport::{Locate, Seal};
+use starlings_transport::internal::discovery::{Locate, Seal};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs, lookup_host};
 use tokio::sync::watch;

@@ -14,13 +14,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use starlings_replication::proto::{self as kit, Machine};
+use starlings_replication::internal::proto::{self as kit, Machine};
 use starlings_replication::{Driver, Effects, Service, child};
 use starlings_runtime::internal::services::{Follower, NodeForServices};
 use starlings_runtime::{AnyPid, ChildSpec, Node, NodeEvent, NodeId, NodeInstance};
-use starlings_transport::{Transport, reconnect};
+use starlings_transport::internal::builder::{Transport, reconnect};
 
-use crate::is_local;
+use crate::interfaces::is_local;
 use crate::proto::mesh::wire::Message;
 use crate::proto::mesh::{Input, Output, State};
 

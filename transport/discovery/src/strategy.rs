@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::{BoxFuture, Escaped, NodeInstance};
-use starlings_transport::{Seal, text};
+use starlings_transport::internal::discovery::Seal;
+use starlings_transport::text;
 
 use crate::mapper::Mapper;
 use crate::proto::places::DiscoveredNode;
@@ -57,9 +58,8 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// `seal` must be the cluster's key for authenticating multicast datagrams ([`PURPOSE`]).
-    #[doc(hidden)]
     #[must_use]
-    pub const fn new(
+    pub(crate) const fn new(
         node: NodeInstance,
         address: Option<String>,
         seal: Seal,

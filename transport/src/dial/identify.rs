@@ -26,7 +26,6 @@ use crate::receiver::Receiver;
 use crate::wire::{self, CONTROL_LANE, Handshake, NONCE_BYTES, Refusal};
 
 /// Who has answered a probe.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Responder {
     /// The process that has sent the probe, or any other with this node's name that is no `LaterDuplicate`.

@@ -276,7 +276,7 @@ async fn configs_that_cannot_work_are_refused() {
     let piped = Node::start(&Net::memory(), "piped").await;
     let refused = open(&piped, fast(&[])).await;
     assert!(matches!(refused, Err(MembershipError::NoDatagrams(_))), "{refused:?}");
-    let everywhere = |config: &mut crate::TransportConfig| {
+    let everywhere = |config: &mut crate::transport::TransportConfig| {
         config.listen = Some("0.0.0.0:0".to_owned());
     };
     let node = Node::start_as(&Net::Tcp, "all", 1, |config, _| everywhere(config)).await;

@@ -74,18 +74,6 @@ impl Places {
         Self { places_max, held: OrdMap::new(), sources: OrdMap::new(), entered: 0 }
     }
 
-    /// How many places are held.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.held.len()
-    }
-
-    /// Whether no place is held.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
-    }
-
     /// Whether this place is held.
     #[must_use]
     pub fn has(&self, number: u64) -> bool {

@@ -40,7 +40,7 @@ pub(super) struct PeerSync {
     /// Whether the next report to the peer must list all retired replicas.
     pub(super) is_retired_list_due: bool,
     /// If the peer was lost too early, the time until which it is still awaited.
-    awaited_until: Option<Duration>,
+    wait_deadline: Option<Duration>,
 }
 
 /// Whether one replica has everything that the other had when they met.
@@ -67,7 +67,7 @@ impl CatchUp {
 impl PeerSync {
     /// Whether the peer was lost a moment ago, and this replica still waits for its return.
     pub(super) const fn is_awaited_after_loss(&self) -> bool {
-        self.awaited_until.is_some()
+        self.wait_deadline.is_some()
     }
 
     /// Whether the peer has said that it lacks some of what this replica had when they met.
@@ -187,18 +187,18 @@ impl Peers {
         let Some(peer) = self.by_node.get_mut(node) else { return };
         // A leaving replica must also wait for peers that lack some of its data.
         let is_awaited = self.leaving.is_some() || !peer.has_arrived(context);
-        peer.sync.awaited_until = if is_awaited { Some(now + LOST_WAIT_MAX) } else { None };
+        peer.sync.wait_deadline = if is_awaited { Some(now + LOST_WAIT_MAX) } else { None };
     }
 
     /// When the next wait for a lost peer ends.
     pub(in crate::proto) fn next_give_up(&self) -> Option<Duration> {
-        self.by_node.values().filter_map(|peer| peer.sync.awaited_until).min()
+        self.by_node.values().filter_map(|peer| peer.sync.wait_deadline).min()
     }
 
     /// Stops waiting for lost peers whose time is up.
     pub(in crate::proto) fn give_up(&mut self, now: Duration) {
         for peer in self.by_node.values_mut() {
-            peer.sync.awaited_until.take_if(|until| *until <= now);
+            peer.sync.wait_deadline.take_if(|until| *until <= now);
         }
         self.forget_left();
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_replication::proto::subscriptions::TooMany;
+use starlings_replication::internal::proto::subscriptions::TooMany;
 use starlings_runtime::AnyPid;
 
 use super::State;

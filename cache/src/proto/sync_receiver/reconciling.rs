@@ -1,6 +1,6 @@
 //! Compares each part that has fully arrived with the local writes, to find the removals that this replica has missed.
 
-use starlings_replication::proto::Output;
+use starlings_replication::internal::proto::Output;
 
 use super::{IncomingSync, Receiver, SyncReason};
 use crate::proto::entry::Dot;

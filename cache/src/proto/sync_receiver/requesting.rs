@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_replication::proto::batch::{Need, encode};
+use starlings_replication::internal::proto::batch::{Need, encode};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::services::RetryPolicy;
 

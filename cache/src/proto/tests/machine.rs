@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_replication::internal::proto::{
+    Input as KitInput, Machine as _, Output as KitOutput, batch,
+};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::decode_kept;
 use starlings_runtime::{AnyPid, NodeInstance};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
-use starlings_replication::proto::batch::{self, Batch};
+use starlings_replication::internal::proto::batch::{self, Batch};
 use starlings_runtime::internal::hosting::{Encoded, Locator as _, Need};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, Node, NodeId, NodeInstance, Pid, RefError, Reply};

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::hosting::Encoded;
 
 use crate::error::KeyedError;
@@ -94,7 +94,7 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &[u8], number: u32) -> Option<T> 
 
 #[cfg(test)]
 mod tests {
-    use starlings_replication::proto::batch::encode;
+    use starlings_replication::internal::proto::batch::encode;
 
     use super::*;
 

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_registry::proto::names::Value;
-use starlings_replication::proto::batch::encode;
+use starlings_registry::internal::keyed::names::Value;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::internal::hosting::{Encoded, NodeForHosting};
 use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::{AnyPid, Cx, NodeInstance};

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::HashMap;
-use starlings_registry::proto::names::Value;
+use starlings_registry::internal::keyed::names::Value;
 use starlings_runtime::Timeout;
 use starlings_runtime::internal::hosting::{Encoded, Handoff};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};

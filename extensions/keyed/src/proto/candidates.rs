@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, Owner};
+use starlings_registry::internal::keyed::names::{self, Owner};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, Escaped, NodeId};
 use xxhash_rust::xxh3::Xxh3;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, News};
+use starlings_registry::internal::keyed::names::{self, News};
 use starlings_replication::Holding;
-use starlings_replication::proto::{Input, Machine, Output, SessionLoss};
+use starlings_replication::internal::proto::{Input, Machine, Output, SessionLoss};
 use starlings_runtime::NodeInstance;
 
 use super::candidates::FEW_NODES;

@@ -21,7 +21,7 @@
 
 use std::time::Duration;
 
-use starlings_registry::proto::names::{self, Value};
+use starlings_registry::internal::keyed::names::{self, Value};
 use starlings_registry::{Key, Metadata};
 use starlings_runtime::AnyPid;
 use starlings_runtime::internal::ordered::OrdMap;

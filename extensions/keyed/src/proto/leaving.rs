@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names::Value;
+use starlings_registry::internal::keyed::names::Value;
 use starlings_runtime::AnyPid;
 
 use super::shards::Shards;

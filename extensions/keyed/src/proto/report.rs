@@ -7,7 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names;
+use starlings_registry::internal::keyed::names;
 use starlings_runtime::NodeId;
 
 use super::Kind;

@@ -42,7 +42,7 @@ pub(crate) mod wire;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_registry::proto::names::Value;
+use starlings_registry::internal::keyed::names::Value;
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::ordered::OrdMap;
 

@@ -16,8 +16,8 @@ mod rebalancing;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, NameError, Value};
-use starlings_replication::proto::Output;
+use starlings_registry::internal::keyed::names::{self, NameError, Value};
+use starlings_replication::internal::proto::Output;
 use starlings_runtime::internal::hosting::{LastOwner, Sight, Standing, Turns};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::PidForServices;

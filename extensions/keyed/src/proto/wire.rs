@@ -9,9 +9,9 @@
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_registry::proto::names::Owner;
+use starlings_registry::internal::keyed::names::Owner;
 use starlings_registry::{Key, Metadata};
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::{ExitReason, NodeId, NodeInstance, SpawnError};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -15,8 +15,8 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{Batch, Need, encode};
-use starlings_replication::proto::readers::{Have, Readers};
+use starlings_replication::internal::proto::batch::{Batch, Need, encode};
+use starlings_replication::internal::proto::readers::{Have, Readers};
 use starlings_runtime::NodeInstance;
 
 use super::queue::Queue;

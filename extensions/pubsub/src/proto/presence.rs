@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::Holding;
-use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
-use starlings_replication::proto::tree::{Item, Tree};
-use starlings_replication::proto::{Input, Machine, Output};
+use starlings_replication::internal::proto::facts::{Changed, Facts, Home, TooManyFacts};
+use starlings_replication::internal::proto::tree::{Item, Tree};
+use starlings_replication::internal::proto::{Input, Machine, Output};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeInstance};
 
@@ -232,7 +232,7 @@ impl Machine for State {
 
 #[cfg(test)]
 mod tests {
-    use starlings_replication::proto::batch;
+    use starlings_replication::internal::proto::batch;
     use starlings_runtime::Incarnation;
 
     use super::*;

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use starlings_replication::proto::readers::BATCH_BYTES;
+use starlings_replication::internal::proto::readers::BATCH_BYTES;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::backlog::{Backlog, COUNTS_BYTES, ITEM_BYTES, Source, count_bytes};

@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use starlings_replication::Holding;
-use starlings_replication::proto::batch::Message;
-use starlings_replication::proto::facts::{Facts, TooManyFacts};
-use starlings_replication::proto::{Input, Machine, Output};
+use starlings_replication::internal::proto::batch::Message;
+use starlings_replication::internal::proto::facts::{Facts, TooManyFacts};
+use starlings_replication::internal::proto::{Input, Machine, Output};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 

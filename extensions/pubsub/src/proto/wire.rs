@@ -81,7 +81,7 @@ pub(crate) struct EntryValue {
 
 #[cfg(test)]
 mod tests {
-    use starlings_replication::proto::batch::encode;
+    use starlings_replication::internal::proto::batch::encode;
 
     use super::*;
 

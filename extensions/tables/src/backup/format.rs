@@ -14,7 +14,7 @@ use std::io::{BufReader, ErrorKind, Read};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BackupSummary, Fault};

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_replication::Driver;
-use starlings_replication::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::batch::{Batch, Need};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::hosting::Namespace;
 use starlings_runtime::internal::ordered::OrdMap;
 

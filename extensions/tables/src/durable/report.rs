@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{CALL_TIMEOUT_DEFAULT, ExitReason, Node};
 use tokio::time::{Instant, timeout};

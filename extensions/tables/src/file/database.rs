@@ -14,7 +14,7 @@ use redb::{
     Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, WriteTransaction,
 };
 use starlings_replication::disk::{Failure, Refusal};
-use starlings_replication::proto::batch::decode;
+use starlings_replication::internal::proto::batch::decode;
 use starlings_runtime::NodeId;
 use starlings_runtime::internal::ordered::OrdMap;
 

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
 use starlings_replication::disk::{Failure, Refusal};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::ordered::OrdMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::batch::{Batch, Need};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::ordered::OrdMap;
 
@@ -76,7 +76,7 @@ impl Fragments {
 
 #[cfg(test)]
 mod tests {
-    use starlings_replication::proto::batch;
+    use starlings_replication::internal::proto::batch;
     use starlings_runtime::Incarnation;
 
     use super::*;

@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{self, Batch};
+use starlings_replication::internal::proto::batch::{self, Batch};
 use starlings_runtime::internal::ordered::OrdMap;
 
 use super::client::Client;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::internal::services::outlasts;
 

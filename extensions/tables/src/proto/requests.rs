@@ -22,7 +22,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
+use starlings_replication::internal::proto::batch::{Batch, MESSAGES_MAX};
 use starlings_runtime::internal::ordered::OrdMap;
 
 use super::window::Window;

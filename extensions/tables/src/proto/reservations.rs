@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::batch::Message;
+use starlings_replication::internal::proto::batch::Message;
 
 use super::keys::Span;
 use super::store::Conflict;

@@ -4,7 +4,7 @@
 //! list acts as if it had the roster's list. Any other list counts as it is, so a new list still takes effect through restarts.
 
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::NodeId;
 
 use super::row::Row;

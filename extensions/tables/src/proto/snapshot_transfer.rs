@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::ordered::OrdMap;
 
 use super::row::Row;

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::Holding;
-use starlings_replication::proto::{Input, Machine, Output};
+use starlings_replication::internal::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::client::{Applied, Client};

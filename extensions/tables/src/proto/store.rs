@@ -8,7 +8,7 @@
 //! replica halts. Otherwise the operation is skipped.
 
 use bytes::Bytes;
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::{Form, NAMED_FORM, decode_kept, encode_named};
 

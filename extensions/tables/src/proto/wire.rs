@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeId;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::Form;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_replication::{Driver, Effects};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem, Topic};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::Driver;
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_runtime::internal::services::outlasts;
 use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};
 use tokio::time::{Instant, sleep};

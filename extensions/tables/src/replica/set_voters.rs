@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::{CallError, Node, NodeId, Reply};
 use tokio::time::{Instant, sleep};
 

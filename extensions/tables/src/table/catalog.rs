@@ -3,7 +3,7 @@
 //! Each transaction that writes to a table reads its description. So a change of that is ordered with all writes.
 
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 
 use crate::error::TableError;
 use crate::proto::row::Row;

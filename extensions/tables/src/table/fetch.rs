@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_runtime::NodeId;
 use starlings_runtime::internal::services::{NodeForServices, RECHECK_INTERVAL};
 use tokio::task::coop::consume_budget;

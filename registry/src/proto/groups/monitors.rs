@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::Output;
-use starlings_replication::proto::subscriptions::TooMany;
+use starlings_replication::internal::proto::Output;
+use starlings_replication::internal::proto::subscriptions::TooMany;
 use starlings_runtime::AnyPid;
 
 use super::{Change, Event, Outbox, State};

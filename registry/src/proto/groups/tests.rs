@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use starlings_replication::proto::{Input, Machine as _, Output};
+use starlings_replication::internal::proto::{Input, Machine as _, Output};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::{Change, Event, GroupError, MonitorId, Outbox, State, TooManyMonitors};

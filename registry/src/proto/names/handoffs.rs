@@ -26,8 +26,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{Batch, Need};
-use starlings_replication::proto::facts::Home;
+use starlings_replication::internal::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::facts::Home;
 use starlings_runtime::internal::hosting::{CAST_WAIT_MAX, Encoded};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::services::RetryPolicy;

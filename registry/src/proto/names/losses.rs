@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::SessionLoss;
+use starlings_replication::internal::proto::SessionLoss;
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::ordered::OrdMap;
 

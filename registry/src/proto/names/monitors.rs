@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::subscriptions::{Subscription, Subscriptions, TooMany};
+use starlings_replication::internal::proto::subscriptions::{Subscription, Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
 use starlings_runtime::internal::ordered::OrdMap;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_replication::proto::facts::Home;
+use starlings_replication::internal::proto::facts::Home;
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::ordered::OrdMap;
 

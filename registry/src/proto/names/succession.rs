@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::{Input, Output};
+use starlings_replication::internal::proto::{Input, Output};
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use super::wire::{ACK, VALUES, Value};

@@ -3,7 +3,7 @@ mod starting;
 
 use std::time::Duration;
 
-use starlings_replication::proto::{Input, Machine as _, Output, batch};
+use starlings_replication::internal::proto::{Input, Machine as _, Output, batch};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::seniority::LEVEL_MIN;

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::AheadLog;
-use starlings_replication::proto::batch::{Batch, Need};
-use starlings_replication::proto::facts::Home;
-use starlings_replication::proto::feed::CHANGES_AHEAD;
-use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_replication::internal::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::facts::Home;
+use starlings_replication::internal::proto::feed::CHANGES_AHEAD;
+use starlings_replication::internal::proto::{
+    Input as KitInput, Machine as _, Output as KitOutput, batch,
+};
+use starlings_replication::internal::services::AheadLog;
 use starlings_runtime::internal::services::{Ahead, PidForServices};
 use starlings_runtime::{AnyPid, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, OutputOf, Random};

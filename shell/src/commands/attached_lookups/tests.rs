@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use starlings::commands::Commands;
+use starlings::internal::shell::CacheForShell;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 

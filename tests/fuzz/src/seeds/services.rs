@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
-use starlings_cache::fuzzing::{Replica, replica};
-use starlings_keyed::fuzzing::{Hosting as _, declared};
-use starlings_registry::proto::FactKey;
-use starlings_registry::proto::names::{Claim, Fact, Seen, Value};
+use starlings_cache::internal::fuzzing::{Replica, replica};
+use starlings_keyed::internal::fuzzing::{Hosting as _, declared};
+use starlings_registry::internal::keyed::FactKey;
+use starlings_registry::internal::keyed::names::{Claim, Fact, Seen, Value};
 use starlings_registry::{Key, Metadata};
-use starlings_replication::proto::batch::{self, Batch, Need};
-use starlings_replication::proto::feed::{Feed, HAVE};
-use starlings_replication::proto::readers::Have;
-use starlings_replication::proto::{Input, Machine as _, Output};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::feed::{Feed, HAVE};
+use starlings_replication::internal::proto::readers::Have;
+use starlings_replication::internal::proto::{Input, Machine as _, Output};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::hosting::Encoded;
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use serde::{Serialize, de::DeserializeOwned};
-use starlings_transport::fuzzing::{Facts, IdleRules, Input, Output, Sequence, State};
-use starlings_transport::wire::{Fragment, Goodbye, Idle, NewPulse, Pulse, decode};
+use starlings_transport::internal::fuzzing::{Facts, IdleRules, Input, Output, Sequence, State};
+use starlings_transport::internal::tests::wire::{
+    Fragment, Goodbye, Idle, NewPulse, Pulse, decode,
+};
 
 use crate::parts;
 

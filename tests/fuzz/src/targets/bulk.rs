@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use starlings_runtime::Envelope;
-use starlings_transport::fuzzing::{FRAGMENT_BYTES, Incoming, Outgoing};
-use starlings_transport::wire::Fragment;
+use starlings_transport::internal::fuzzing::{FRAGMENT_BYTES, Incoming, Outgoing};
+use starlings_transport::internal::tests::wire::Fragment;
 
 use crate::parts;
 

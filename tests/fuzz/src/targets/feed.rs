@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::facts::{Changed, Facts, Home};
-use starlings_replication::proto::{Input, Output, batch};
+use starlings_replication::internal::proto::facts::{Changed, Facts, Home};
+use starlings_replication::internal::proto::{Input, Output, batch};
 
 use super::story::home;
 

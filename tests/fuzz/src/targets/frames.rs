@@ -1,6 +1,6 @@
 //! Frames and envelopes in a byte stream.
 
-use starlings_transport::fuzzing::{body, cut, envelopes, pack, unpack};
+use starlings_transport::internal::fuzzing::{body, cut, envelopes, pack, unpack};
 
 /// The first byte selects the size of the chunks in which the rest arrives.
 pub fn run(bytes: &[u8]) {

@@ -1,11 +1,13 @@
 //! Handshake messages in any order, passed to the state machines of the dialer and the listener.
 
 use starlings_runtime::{Incarnation, NodeInstance};
-use starlings_transport::proto::handshake::{
+use starlings_transport::Cookie;
+use starlings_transport::internal::fuzzing::prove;
+use starlings_transport::internal::tests::handshake::{
     Claim, Dialler, Listener, ListenerInput, Output, Party,
 };
-use starlings_transport::wire::{Handshake, Opening, Pulse, Versions, decode};
-use starlings_transport::{Cookie, Prover, Said};
+use starlings_transport::internal::tests::wire::{Handshake, Opening, Pulse, Versions, decode};
+use starlings_transport::internal::tests::{Prover, Said};
 
 use crate::parts;
 
@@ -62,9 +64,8 @@ pub fn run(bytes: &[u8]) {
             && *proof == [0; 32]
         {
             let (hello, challenge, offers_plain) = said;
-            let offers_plain = *offers_plain;
-            *proof = cookie()
-                .prove(Prover::Dialler, Said { hello, challenge, channel: None, offers_plain });
+            let said = Said { hello, challenge, channel: None, offers_plain: *offers_plain };
+            *proof = prove(&cookie(), Prover::Dialler, said);
         }
         if std::mem::take(&mut is_first) {
             listener.handle(ListenerInput::Opened(opening.clone()), &mut from_listener);

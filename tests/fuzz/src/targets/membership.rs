@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings_runtime::{NodeId, NodeInstance};
-use starlings_transport::fuzzing::{datagram, datagram_parts, sealed};
-use starlings_transport::proto::membership::{
-    Address, Config, DATAGRAM_BYTES_MAX, Input, Message, Output, State, TAG_BYTES,
+use starlings_transport::GossipTimings;
+use starlings_transport::internal::fuzzing::{datagram, datagram_parts, sealed};
+use starlings_transport::internal::tests::membership::{
+    Address, DATAGRAM_BYTES_MAX, Input, Message, Output, State, TAG_BYTES,
 };
 
 use super::handshake::{cookie, instance};

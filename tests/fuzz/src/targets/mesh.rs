@@ -1,6 +1,6 @@
 //! The messages between the nodes of a mesh.
 
-use starlings_discovery::fuzzing::Mesh;
+use starlings_discovery::internal::fuzzing::Mesh;
 
 use super::handshake::instance;
 use crate::parts;

@@ -1,6 +1,6 @@
 //! The layers below the session handshake: proxies, WebSocket and certificates.
 
-use starlings_transport::fuzzing::{admitted, named, proxy_answer, unwrapped};
+use starlings_transport::internal::fuzzing::{admitted, named, proxy_answer, unwrapped};
 use starlings_transport::pipe::Binding;
 
 /// The input is a proxy's response and the bytes after it. Those bytes must be the same however the input is split.

@@ -1,7 +1,7 @@
 //! The messages that resume a session, and the bytes of a lane on a new connection.
 
-use starlings_transport::fuzzing::{replayed, resumed, resumption_messages};
-use starlings_transport::wire::decode;
+use starlings_transport::internal::fuzzing::{replayed, resumed, resumption_messages};
+use starlings_transport::internal::tests::wire::decode;
 
 /// Takes the input as each message, as the start of a new connection, and as the offsets of acknowledgements.
 pub fn run(bytes: &[u8]) {

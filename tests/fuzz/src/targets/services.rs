@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use starlings_cache::fuzzing::{Replica as _, replica};
-use starlings_keyed::fuzzing::{Hosting as _, declared};
+use starlings_cache::internal::fuzzing::{Replica as _, replica};
+use starlings_keyed::internal::fuzzing::{Hosting as _, declared};
 use starlings_pubsub::fuzzing as pubsub;
-use starlings_registry::proto::{groups, names};
+use starlings_registry::internal::keyed::{groups, names};
 use starlings_registry::{Key, Metadata};
-use starlings_replication::proto::Machine as _;
-use starlings_replication::proto::batch::{self, Batch, Need};
-use starlings_replication::proto::directory::Directory;
+use starlings_replication::internal::proto::Machine as _;
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::directory::Directory;
 use starlings_runtime::internal::services::PidForServices;
 
 use super::story::{Lives, Story, home};

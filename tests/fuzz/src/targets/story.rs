@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings_registry::proto::names::RELAY_REQUESTS_SINCE;
-use starlings_replication::proto::{Input, Machine, Output, batch};
+use starlings_registry::internal::keyed::names::RELAY_REQUESTS_SINCE;
+use starlings_replication::internal::proto::{Input, Machine, Output, batch};
 use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_tables::proto::wire::{Change, Write};
 use starlings_tables::proto::{Answer, Event, Setup, Sizes, State};
 

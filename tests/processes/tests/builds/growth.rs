@@ -13,9 +13,9 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::DEADLINE;
-use starlings_replication::proto::batch::{Batch, Message, Need, encode};
-use starlings_replication::proto::facts::{Changed, Facts};
-use starlings_replication::proto::{Input, Machine, Output};
+use starlings_replication::internal::proto::batch::{Batch, Message, Need, encode};
+use starlings_replication::internal::proto::facts::{Changed, Facts};
+use starlings_replication::internal::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
 use starlings_runtime::NodeInstance;
 

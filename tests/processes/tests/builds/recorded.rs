@@ -12,7 +12,7 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::DEADLINE;
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_replication::{Services, ask};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::builder::NodeForBuilder;

@@ -17,7 +17,7 @@ use starlings::pipe::{
 };
 use starlings::prelude::*;
 use starlings_fixtures::{Counter, CounterMethods as _, DEADLINE};
-use starlings_transport::wire::Refusal;
+use starlings_transport::internal::tests::wire::Refusal;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::broadcast::Receiver;

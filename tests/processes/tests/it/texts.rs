@@ -5,7 +5,7 @@ use std::process::Stdio;
 use starlings::CacheError;
 use starlings::caches::LoadError;
 use starlings::discovery::DiscoveryError;
-use starlings_transport::proto::membership::Address;
+use starlings_transport::internal::tests::membership::Address;
 
 const TEXT: &str = "a\nforged\u{1b}[2J\u{9b}\u{202e}";
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings::internal::observer::ReportsForServers;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, alone, memory};

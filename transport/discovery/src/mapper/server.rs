@@ -10,9 +10,7 @@ use parking_lot::Mutex;
 use starlings_runtime::Incarnation;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::SOCKET_ERROR_PAUSE;
-use starlings_transport::Seal;
-use starlings_transport::arrivals::{Arrivals, Place};
-use starlings_transport::proto::places::Room;
+use starlings_transport::internal::discovery::{Arrivals, Place, Room, Seal};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -33,7 +31,10 @@ const LISTS_MAX: usize = 32;
 
 /// Limits the names to a quarter of the process's file descriptors, leaving the rest for sessions and files.
 pub(super) fn names_max() -> usize {
-    NAMES_MAX.min(starlings_transport::descriptors_max().unwrap_or(DESCRIPTORS_DEFAULT) / 4)
+    NAMES_MAX.min(
+        starlings_transport::internal::discovery::descriptors_max().unwrap_or(DESCRIPTORS_DEFAULT)
+            / 4,
+    )
 }
 
 /// The registered names, keyed by a number for each connection.

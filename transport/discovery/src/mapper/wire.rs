@@ -5,7 +5,7 @@ use std::io;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{Incarnation, NODE_NAME_BYTES_MAX, WireError};
-use starlings_transport::{Seal, TAG_BYTES};
+use starlings_transport::internal::discovery::{Seal, TAG_BYTES};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

@@ -10,7 +10,6 @@ const QUOTES: [char; 2] = ['"', '\''];
 ///
 /// A strategy may contain both, as in a list of hosts or the path of a file. So a URL ends only before a known scheme, or at
 /// white space if it does not begin with `hosts:`.
-#[doc(hidden)]
 #[must_use]
 pub fn split_urls(text: &str) -> Vec<String> {
     let mut urls: Vec<String> = Vec::new();

@@ -7,7 +7,7 @@ use starlings_runtime::{BoxFuture, NodeId};
 use super::{DiscoveryError, DiscoveryStrategy, INTERVAL_LOCAL, LocalNode};
 use crate::proto::places::DiscoveredNode;
 
-/// Discovers the nodes on this machine that have the same cookie: see [`Mapper`](crate::Mapper).
+/// Discovers the nodes on this machine that have the same cookie: see [`Mapper`](crate::mapper::Mapper).
 ///
 /// It polls every second, does not see into containers, and logs each local node that has a different cookie.
 #[derive(Debug, Clone, Copy, Default)]

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Incarnation, NodeId, NodeInstance};
-use starlings_transport::Seal;
+use starlings_transport::internal::discovery::Seal;
 use tokio::net::UdpSocket;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};

@@ -23,7 +23,7 @@ fn of_the_source_with_most_the_oldest_gives_way_first() {
     // b and c have three slots each, and b arrived first.
     for goes in [1, 2, 3] {
         assert_eq!(places.enter(ms(100), "e").and_then(|entered| entered.gives_way), Some(goes));
-        assert_eq!(places.len(), MAX);
+        assert_eq!(places.held.len(), MAX);
     }
     // e has three slots, and no other source has more.
     assert_eq!(places.enter(ms(100), "e"), None);
@@ -70,7 +70,7 @@ fn what_has_left_is_forgotten() {
         places.leave(number);
         assert!(!places.has(number));
     }
-    assert!(places.is_empty() && places.sources.is_empty());
+    assert!(places.held.is_empty() && places.sources.is_empty());
 }
 
 /// Goal: whatever one source does, it cannot evict another source that holds a single slot, and the limit on slots is
@@ -102,7 +102,7 @@ fn one_source_keeps_nobody_else_out() {
             assert!(new.gives_way.is_none_or(|gone| !others.contains(&gone)));
             others.push(new.number);
         }
-        assert!(places.len() <= MAX);
+        assert!(places.held.len() <= MAX);
     }
     assert!(entered > 1000, "only {entered} unauthenticated connections got a slot");
 }

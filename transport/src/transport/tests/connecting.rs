@@ -5,13 +5,14 @@ use std::time::Duration;
 use starlings_runtime::{Backoff, ConnectError, DownReason, NodeId};
 use tokio::time::{Instant, timeout};
 
+use crate::AutoConnect;
 use crate::dial;
 use crate::hub::MESH_DIALS_MAX;
 use crate::keep::keep;
 use crate::pipe::MemoryNetwork;
 use crate::proto::book::ANSWER_MAX;
 use crate::testing::{DEADLINE, Event, Net, Node, test_on_each_net};
-use crate::{AllowPeers, AutoConnect};
+use crate::transport::AllowPeers;
 
 fn backoff() -> Backoff {
     Backoff::new(Duration::from_millis(1), Duration::from_millis(20))

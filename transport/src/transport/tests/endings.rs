@@ -12,12 +12,13 @@ use tokio::runtime::Builder;
 use tokio::time::sleep;
 
 use super::resuming::{SECOND, connect, survives, time_to_down};
+use crate::Recovery;
 use crate::pipe::{
     Connection, DialError, MemoryNetwork, MemoryPipe, Pipe, PipeListener, WriteHalf,
 };
 use crate::proto::session::{Ending, Input, PathEvent, UNREAD_MAX};
 use crate::testing::{DEADLINE, Net, Node};
-use crate::{Recovery, TransportConfig};
+use crate::transport::TransportConfig;
 
 /// The error with which the next write fails.
 type NextError = Arc<Mutex<Option<io::ErrorKind>>>;

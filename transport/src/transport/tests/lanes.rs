@@ -10,9 +10,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::TransportConfig;
 use crate::pipe::{Connection, DialError, MemoryNetwork, Pipe, PipeListener, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
+use crate::transport::TransportConfig;
 
 /// Goal: a session has the smaller of the two ends' numbers of user lanes, whichever end dials.
 #[tokio::test(start_paused = true)]

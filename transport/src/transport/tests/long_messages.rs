@@ -8,12 +8,12 @@ use bytes::Bytes;
 use starlings_runtime::internal::transport::{Outlet, OutletError, Urgency};
 use starlings_runtime::{DownReason, Envelope, LaneKey};
 
-use crate::TransportConfig;
 use crate::frame::ENVELOPE_BYTES_MAX;
 use crate::pack::Compress;
 use crate::pipe::MemoryNetwork;
 use crate::proto::bulk::{BEHIND_BYTES_SOFT, MESSAGE_BYTES_MAX};
 use crate::testing::{DEADLINE, Event, Net, Node, TAKES_LONG, test_on_each_net};
+use crate::transport::TransportConfig;
 
 async fn pair(net: &Net, user_lanes: [u8; 2]) -> (Node, Node) {
     let start = async |name, user_lanes| {

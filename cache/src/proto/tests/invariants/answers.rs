@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_replication::proto::Machine as _;
+use starlings_replication::internal::proto::Machine as _;
 use starlings_runtime::NodeInstance;
 use starlings_simulator::invariant::Invariant;
 use starlings_simulator::world::{Input, Step, World};

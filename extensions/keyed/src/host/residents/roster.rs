@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use starlings_cache::{Cache, CacheEntry, CacheError, Confirm};
 use starlings_registry::Key;
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::Node;
 use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::internal::services::{NodeForServices, RECHECK_INTERVAL, outlasts};

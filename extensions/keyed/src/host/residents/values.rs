@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_registry::proto::names::Value;
+use starlings_registry::internal::keyed::names::Value;
 use starlings_runtime::internal::hosting::{DeadLetterReasonForHosting, Encoded, NodeForHosting};
 use starlings_runtime::internal::services::Recipient;
 use starlings_runtime::{Cx, DeadLetterReason, NodeInstance};

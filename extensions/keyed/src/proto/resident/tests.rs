@@ -1,7 +1,7 @@
 mod orders;
 mod replica;
 
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::Incarnation;
 use starlings_runtime::internal::hosting::Encoded;
 

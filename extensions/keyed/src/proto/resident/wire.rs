@@ -12,7 +12,7 @@
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::internal::hosting::{Encoded, ExitReasonForHosting};
 use starlings_runtime::{ExitReason, NodeInstance, SpawnError};
 

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use starlings_registry::proto::names;
+use starlings_registry::internal::keyed::names;
 use starlings_runtime::internal::hosting::Turns;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use starlings_replication::proto::Machine as _;
+use starlings_replication::internal::proto::Machine as _;
 use starlings_simulator::invariant::Invariant;
 use starlings_simulator::world::{Identity, NetworkConditions, Random, Step, World};
 

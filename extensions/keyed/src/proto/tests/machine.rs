@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, RELAY_REQUESTS_SINCE};
-use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
+use starlings_registry::internal::keyed::names::{self, RELAY_REQUESTS_SINCE};
+use starlings_replication::internal::proto::{Input as KitInput, Output as KitOutput, batch};
 use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, Random};
@@ -312,7 +312,7 @@ impl<P: Placer> Node<P> {
 
     /// Takes the next step of a shutdown if one is due, and returns whether it did.
     fn shut_down(&mut self) -> bool {
-        use starlings_replication::proto::Machine as _;
+        use starlings_replication::internal::proto::Machine as _;
         let now = self.cx.now;
         match self.cx.stage {
             Stage::Drains(until) if until <= now => {

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch::{self, Batch, Need};
-use starlings_replication::proto::feed::{CHANGES, Span};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::feed::{CHANGES, Span};
 use starlings_runtime::Incarnation;
 use starlings_runtime::internal::services::splitmix64;
 

@@ -1,4 +1,4 @@
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::Incarnation;
 
 use super::*;

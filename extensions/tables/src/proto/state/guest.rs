@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::batch::{Batch, Need};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::{Outbox, State};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::batch::{Batch, Need};
-use starlings_replication::proto::{Machine as _, Output};
+use starlings_replication::internal::proto::batch::{Batch, Need};
+use starlings_replication::internal::proto::{Machine as _, Output};
 use starlings_runtime::NodeInstance;
 
 use super::{Outbox, State};

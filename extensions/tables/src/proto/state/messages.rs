@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::Output;
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_replication::internal::proto::Output;
+use starlings_replication::internal::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeInstance;
 
 use super::{Outbox, State};

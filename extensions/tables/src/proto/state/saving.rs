@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::Output;
+use starlings_replication::internal::proto::Output;
 
 use super::{Outbox, State};
 use crate::proto::Event;

@@ -1,7 +1,7 @@
 //! Tests of rules whose violation shows only after a rare order of messages, which the simulation misses. Each test plays
 //! that order to one of three voters.
 
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::Machine as _;
+use starlings_replication::internal::proto::Machine as _;
 use starlings_simulator::world::{NetworkConditions, Random, run_all, seeds};
 
 use super::cases::{case, settled};

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_replication::internal::proto::{
+    Input as KitInput, Machine as _, Output as KitOutput, batch,
+};
 use starlings_runtime::internal::services::decode_kept;
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 use starlings_simulator::world::{Input, InputOf, Machine, Output, OutputOf, Random};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 use starlings_replication::{Driver, Effects};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, ChildSpec, Node, NodeInstance, Reply};

@@ -1,6 +1,6 @@
 //! Reads and replaces the [`HostList`] of an actor type: a row of a reserved table, or a state of a reserved kind.
 
-use starlings_replication::proto::batch::encode;
+use starlings_replication::internal::proto::batch::encode;
 
 use super::partitions::HostList;
 use crate::error::TableError;

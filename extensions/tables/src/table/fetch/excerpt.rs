@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 
 use super::{FETCH_BYTES_MAX, Fetched, Source};

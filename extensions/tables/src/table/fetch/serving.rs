@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_replication::Driver;
-use starlings_replication::proto::batch::{Batch, Message, Need};
+use starlings_replication::internal::proto::batch::{Batch, Message, Need};
 use starlings_runtime::Reply;
 use starlings_runtime::internal::ordered::OrdMap;
 use tokio::sync::Semaphore;

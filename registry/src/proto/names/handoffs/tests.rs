@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{RetryPolicy, encode_kept};

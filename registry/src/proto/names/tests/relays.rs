@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_replication::proto::{Input, Machine as _, Output, batch};
+use starlings_replication::internal::proto::{Input, Machine as _, Output, batch};
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{home, instance, key, owner, pid, register, scope};

@@ -1,5 +1,6 @@
 //! A service's definition in a simulated world.
 
+use starlings::internal::testing::NodeBuilderForTesting;
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
 use starlings::until;

@@ -141,7 +141,7 @@ async fn a_hidden_node_is_no_duplicate() {
         };
         let earlier = builder("a", !is_tool_later).start().await.unwrap();
         let later = builder("b", is_tool_later).start().await.unwrap();
-        starlings::discovery::node_at(&later, "memory:a").await.unwrap();
+        starlings::internal::shell::node_at(&later, "memory:a").await.unwrap();
         sleep(secs(5)).await;
         assert!(works(&earlier).await && !has_problem(&earlier));
     }

@@ -97,7 +97,7 @@ impl Server {
             }
             Ask::KeepConnected { peer, address } => {
                 let peer = peer.parse().map_err(|_| TableError::BadName)?;
-                answer_of(starlings::discovery::keep_connected(node, peer, &address))
+                answer_of(starlings_processes::keep_connected(node, peer, &address))
             }
             Ask::Inspect => {
                 let leader = node.tables().voters().leader;

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
-use starlings_replication::proto::Input;
+use starlings_replication::internal::proto::Input;
 use starlings_replication::{Service, Services, announce, cast, child};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::builder::{NodeForBuilder, NodeParts};
 use starlings_runtime::internal::transport::Carrier;
-use starlings_transport::{Cookie, Transport, TransportConfig};
+use starlings_transport::Cookie;
+use starlings_transport::internal::builder::{Transport, TransportConfig};
 
 use super::DEADLINE;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use starlings_processes::faults::CallLog;
 use starlings_processes::faults::oracle::{self, Sending};
-use starlings_transport::proto::handshake::{Claim, Dialler, Party};
-use starlings_transport::wire::{LANES_MIN, Pulse, Versions};
+use starlings_transport::internal::tests::handshake::{Claim, Dialler, Party};
+use starlings_transport::internal::tests::wire::{LANES_MIN, Pulse, Versions};
 use starlings_transport::{Cookie, HANDSHAKES_MAX};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use starlings::nodes::NodeExt as _;
 use starlings::pipe::{Binding, Connection, Pipe, QuicPipe, TlsPipe};
-use starlings_transport::wire::Refusal;
+use starlings_transport::internal::tests::wire::Refusal;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_runtime::NodeInstance;
 
 const MEET: u32 = 1;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_registry::proto::names::Value;
+use starlings_registry::internal::keyed::names::Value;
 use starlings_runtime::AnyPid;
 use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::internal::services::{decode_kept, encode_kept};

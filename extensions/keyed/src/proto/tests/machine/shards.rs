@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, Value};
-use starlings_replication::proto::{Input, Machine as _};
+use starlings_registry::internal::keyed::names::{self, Value};
+use starlings_replication::internal::proto::{Input, Machine as _};
 use starlings_runtime::internal::hosting::Encoded;
 use starlings_runtime::{AnyPid, NodeInstance};
 

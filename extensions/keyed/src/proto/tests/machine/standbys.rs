@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_registry::proto::groups;
-use starlings_registry::proto::names::{self, News};
+use starlings_registry::internal::keyed::groups;
+use starlings_registry::internal::keyed::names::{self, News};
 use starlings_registry::{Key, Metadata};
-use starlings_replication::proto::{Input, Machine as _};
+use starlings_replication::internal::proto::{Input, Machine as _};
 use starlings_runtime::internal::hosting::{Sight, Standing, Turns};
 use starlings_runtime::internal::services::PidForServices;
 use starlings_runtime::{AnyPid, NodeInstance};

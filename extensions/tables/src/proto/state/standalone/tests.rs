@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use starlings_replication::proto::{Input, Machine as _, Output, batch};
+use starlings_replication::internal::proto::{Input, Machine as _, Output, batch};
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Checks the messages of a simulated node against its disk.
 
-use starlings_replication::proto::batch;
+use starlings_replication::internal::proto::batch;
 
 use crate::proto::Saved;
 use crate::proto::wire::{Body, Entry, MEMBER, Position, Route};

@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use starlings_runtime::internal::services::RetryPolicy;
 use starlings_runtime::{DownReason, NodeInstance};
-use starlings_transport::proto::book::Book;
+use starlings_transport::internal::discovery::Book;
 
 use super::instance;
 use crate::proto::mesh::wire::Message;

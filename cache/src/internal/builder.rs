@@ -1,0 +1,3 @@
+//! For the node builder.
+
+pub use crate::cache::{install, opening_child};

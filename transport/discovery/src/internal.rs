@@ -1,0 +1,9 @@
+//! This crate's interface to the other crates of Starlings, with a module for each client. Any release may change it.
+
+pub mod builder;
+
+/// For the fuzz targets.
+#[cfg(starlings_fuzz)]
+pub mod fuzzing {
+    pub use crate::fuzzing::*;
+}
