@@ -6,7 +6,10 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use starlings_keyed::Kind;
 use starlings_runtime::{BoxFuture, Remote};
-use starlings_tables::{SavedStates, StateHosts, Tables};
+use starlings_tables::internal::facade::{
+    SavedStatesForFacade as _, StateHosts, TablesForFacade as _,
+};
+use starlings_tables::{SavedStates, Tables};
 
 /// How long the removal of a state waits for the node that runs its actor.
 const PASSIVATION_WAIT_MAX: Duration = Duration::from_secs(5);

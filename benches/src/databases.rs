@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use starlings::prelude::*;
 use starlings::store::Store;
 use starlings_postgres::Postgres;
-use starlings_redis::{LOCKS_LUA, Redis, STATES_LUA};
+use starlings_redis::Redis;
+use starlings_redis::internal::{LOCKS_LUA, STATES_LUA};
 use tokio::task::JoinSet;
 
 use crate::child::{self, Result, check, payload, rate};

@@ -14,7 +14,7 @@ pub(super) struct ClusterNames {
     #[cfg(feature = "registry")]
     registered: starlings_registry::internal::builder::HeldNames,
     #[cfg(feature = "tables")]
-    strong: Option<std::sync::Arc<starlings_tables::HeldStrongNames>>,
+    strong: Option<std::sync::Arc<starlings_tables::internal::facade::HeldStrongNames>>,
 }
 
 /// Rows that begin with a pid and end with the column `cluster_names`, which this fills in.

@@ -3,7 +3,7 @@
 use starlings_runtime::Cx;
 use starlings_runtime::internal::durable::{after_commit, refuse_commit};
 use starlings_tables::durable::Durable;
-use starlings_tables::durable::generated::{ReminderId, add_change, revoke_ticket};
+use starlings_tables::internal::jobs::{ReminderId, add_change, revoke_ticket};
 
 use crate::builder::is_in_database;
 use crate::error::JobError;

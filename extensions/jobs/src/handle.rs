@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use starlings_runtime::internal::services::{NodeForServices, ReadBack};
 use starlings_runtime::{BoxFuture, Node, RemoteFunction};
-use starlings_tables::{NoTables, OwnerFence, TableError, Tables, Tx};
+use starlings_tables::internal::jobs::{NoTables, OwnerFence, TablesForJobs as _, TxForJobs as _};
+use starlings_tables::{TableError, Tables, Tx};
 
 use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;

@@ -28,11 +28,12 @@ use starlings_runtime::internal::services::{NodeForServices, ReadBack, decode_ke
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
-use starlings_tables::durable::generated::{
-    CancelReminders, Codec, EndReminder, Progress, Reminding, missed_occurrences,
+use starlings_tables::internal::jobs::{
+    CancelReminders, Codec, EndReminder, OwnerFence, Progress, Reminding, TablesForJobs as _,
+    TxForJobs as _, missed_occurrences,
 };
 use starlings_tables::store::StateKey;
-use starlings_tables::{OwnerFence, TableError, Tables, Tx};
+use starlings_tables::{TableError, Tables, Tx};
 
 use crate::builder::store_of;
 use crate::error::JobError;

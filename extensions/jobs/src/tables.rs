@@ -20,9 +20,8 @@ mod planning;
 mod step;
 
 use serde::de::DeserializeOwned;
-use starlings_tables::proto::keys::bytes_of;
-use starlings_tables::proto::row::Row;
-use starlings_tables::{ReservedSnapshot, ReservedTable, TableError, Tx};
+use starlings_tables::internal::jobs::{ReservedSnapshot, ReservedTable, Row, bytes_of};
+use starlings_tables::{TableError, Tx};
 
 use crate::error::JobError;
 use crate::proto::id::JobId;

@@ -3,7 +3,6 @@
 use redis::Script;
 
 /// The source of the script for saved state. The benchmarks run it without the store.
-#[doc(hidden)]
 pub const STATES_LUA: &str = concat!(
     include_str!("../lua/common.lua"),
     include_str!("../lua/rows.lua"),
@@ -11,7 +10,6 @@ pub const STATES_LUA: &str = concat!(
 );
 
 /// The source of the script for locks. The benchmarks run it without the store.
-#[doc(hidden)]
 pub const LOCKS_LUA: &str =
     concat!(include_str!("../lua/common.lua"), include_str!("../lua/locks.lua"));
 

@@ -48,9 +48,8 @@ impl TablesConfig {
     }
 
     /// Whether the list of voters names a node other than this one.
-    #[doc(hidden)]
     #[must_use]
-    pub fn has_voters_besides(&self, node: &NodeId) -> bool {
+    pub(crate) fn has_voters_besides(&self, node: &NodeId) -> bool {
         self.list().is_ok_and(|list| list.iter().any(|voter| voter != node))
     }
 
@@ -139,8 +138,7 @@ impl TablesConfig {
     }
 
     /// Lowers the number of replicas from 16, so that a small test has nodes without one. Give all voters the same number.
-    #[doc(hidden)]
-    pub fn replicas_max(mut self, count: usize) -> Self {
+    pub(crate) fn replicas_max(mut self, count: usize) -> Self {
         self.replicas_max = Some(count.min(COPIES_MAX));
         self
     }

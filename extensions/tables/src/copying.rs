@@ -84,8 +84,7 @@ impl Tables {
     ///
     /// # Errors
     /// Those of `copy_states_only_to` and of `rest`.
-    #[doc(hidden)]
-    pub async fn copy_states_with(
+    pub(crate) async fn copy_states_with(
         &self,
         store: &dyn Store,
         rest: impl Future<Output = Result<u64, TableError>>,
@@ -178,8 +177,7 @@ impl Tables {
     ///
     /// # Errors
     /// `WrongStore` if a copy into this node's database is incomplete or outdated, and `NoQuorum`.
-    #[doc(hidden)]
-    pub async fn check_copy(&self) -> Result<(), TableError> {
+    pub(crate) async fn check_copy(&self) -> Result<(), TableError> {
         let Some(database) = self.database() else { return Ok(()) };
         self.check_stage(&database.store.load(&Stage::key()).await.unwrap_or_default()).await
     }

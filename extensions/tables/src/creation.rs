@@ -34,8 +34,7 @@ pub(crate) type Created = Result<(), RemoteReformError>;
 
 impl Tables {
     /// Has another node create its cluster's store, which releases all nodes that wait for that store.
-    #[doc(hidden)]
-    pub async fn create_on(&self, node: &NodeId) -> Result<(), RemoteReformError> {
+    pub(crate) async fn create_on(&self, node: &NodeId) -> Result<(), RemoteReformError> {
         self.ask_for(Part::Store, node).await
     }
 

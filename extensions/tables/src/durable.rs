@@ -72,7 +72,7 @@
 
 mod backlog;
 mod client;
-mod control;
+pub(crate) mod control;
 mod conversion;
 pub(crate) mod copying;
 mod discarding;
@@ -95,22 +95,22 @@ mod receiver;
 mod receiving;
 pub(crate) mod record;
 mod relay;
-mod reminder_worker;
-mod reminders;
+pub(crate) mod reminder_worker;
+pub(crate) mod reminders;
 pub(crate) mod report;
 mod request_limit;
 mod route;
 mod row_store;
 mod sending;
 mod serving;
-mod staging;
+pub(crate) mod staging;
 mod stored;
 mod submit;
 mod sweep;
 mod turn;
 mod upkeep;
 mod waking;
-mod wire;
+pub(crate) mod wire;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -121,14 +121,12 @@ use starlings_runtime::internal::hosting::CxForHosting;
 use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, WireError};
 
 pub use client::{DurableError, Idempotent};
-#[doc(hidden)]
-pub use control::Control;
 pub(crate) use control::ask_to_create;
 use generated::{Receiver, Sending};
 pub(crate) use in_memory::Book;
 pub use listing::{Outboxes, Undelivered};
 
-/// What the code that `#[actor]` generates, and the crate for jobs, call.
+/// What the code that `#[actor]` generates calls.
 #[doc(hidden)]
 pub mod generated {
     pub use bytes::Bytes;
@@ -139,14 +137,12 @@ pub mod generated {
     pub use super::ledger::Answer;
     pub use super::loading::load;
     pub use super::receiver::Receiver;
-    pub use super::reminder_worker::{Codec, DueReminder, Progress, Reminding};
-    pub use super::reminders::{CancelReminders, EndReminder, missed_occurrences, revoke_ticket};
+    pub use super::reminder_worker::Codec;
     pub use super::sending::Sending;
     pub use super::serving::serve;
-    pub use super::staging::{add_change, decline_if};
+    pub use super::staging::decline_if;
     pub use super::sweep::host_task;
     pub use super::turn::end_turn;
-    pub use super::wire::{Occurrence, ReminderId};
 }
 
 /// Longer than the default retries of a job.

@@ -26,7 +26,7 @@
 
 pub mod durable;
 #[doc(hidden)]
-pub mod proto;
+pub mod internal;
 pub mod store;
 
 mod backup;
@@ -38,10 +38,11 @@ mod error;
 #[cfg(feature = "durable")]
 mod file;
 #[cfg(all(starlings_fuzz, feature = "durable"))]
-#[doc(hidden)]
 pub mod fuzzing;
 mod kept_keys;
 mod lock;
+#[expect(unreachable_pub, reason = "only a build for the fuzz targets exports these items")]
+mod proto;
 mod replica;
 mod retries;
 mod service;
@@ -54,31 +55,16 @@ mod testing;
 mod transaction;
 mod value;
 
-#[doc(hidden)]
-pub use backup::RemoteBackupError;
 pub use backup::{BackupSummary, verify_backup};
 pub use config::TablesConfig;
-#[doc(hidden)]
-pub use database::DatabaseGate;
 pub use error::{Abort, PendingWrite, TableError};
-pub use lock::{HeldStrongNames, Lock, Locking, Token, install_strong_names};
+pub use lock::{Lock, Locking, Token};
 pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{HaltReason, NoQuorumCause, ReformError, VotersError};
-#[doc(hidden)]
-pub use replica::reform::RemoteReformError;
 pub use replica::voters::{Member, Voters};
-#[doc(hidden)]
-pub use service::NoTables;
 pub use service::Tables;
-pub use start::children;
-#[doc(hidden)]
-pub use start::install_store;
-#[doc(hidden)]
-pub use state::custody_child;
-pub use state::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};
+pub use state::{ActorTx, SaveState, SavedRows, SavedStates};
 pub use table::index::Index;
-#[doc(hidden)]
-pub use table::reserved::{ReservedSnapshot, ReservedTable};
 pub use table::watch::{TableChange, TableChanges, TableChangesError};
 pub use table::watch::{TableChanged, TableLagged, TableWatch};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};

@@ -97,9 +97,8 @@ pub(crate) enum Written {
 
 impl Tables {
     /// The tables of a node. Without a configuration, every use of them fails.
-    #[doc(hidden)]
     #[must_use]
-    pub fn of(node: &Node) -> Self {
+    pub(crate) fn of(node: &Node) -> Self {
         let absent = || Self::new(node, Vec::new(), Storage::Nowhere, None);
         // A node that has shut down would keep them, and they the node.
         let kept =
@@ -108,9 +107,8 @@ impl Tables {
     }
 
     /// Whether a node has a vote in tables that it shares with others.
-    #[doc(hidden)]
     #[must_use]
-    pub fn is_voter(node: &Node) -> bool {
+    pub(crate) fn is_voter(node: &Node) -> bool {
         let votes = |state: &State| {
             let status = state.status();
             !state.list().is_empty() && status.config.is_voter(status.id)
@@ -119,9 +117,8 @@ impl Tables {
     }
 
     /// Whether a node keeps its locks in a database, and has no session there.
-    #[doc(hidden)]
     #[must_use]
-    pub fn lacks_database(node: &Node) -> bool {
+    pub(crate) fn lacks_database(node: &Node) -> bool {
         node.find_extension::<Database>().is_some_and(|database| !database.has_session())
     }
 
@@ -179,9 +176,8 @@ impl Tables {
         &self.0.driver
     }
 
-    #[doc(hidden)]
     #[must_use]
-    pub fn node(&self) -> &Node {
+    pub(crate) fn node(&self) -> &Node {
         self.driver().node()
     }
 
@@ -190,9 +186,8 @@ impl Tables {
     }
 
     /// Whether the node has tables.
-    #[doc(hidden)]
     #[must_use]
-    pub fn are_configured(&self) -> bool {
+    pub(crate) fn are_configured(&self) -> bool {
         self.0.is_configured
     }
 
@@ -206,8 +201,7 @@ impl Tables {
     }
 
     /// Fails with `NoTables` unless the node has tables.
-    #[doc(hidden)]
-    pub fn check_configured(&self) -> Result<(), TableError> {
+    pub(crate) fn check_configured(&self) -> Result<(), TableError> {
         if self.are_configured() {
             return Ok(());
         }

@@ -8,7 +8,8 @@ use starlings_runtime::{Incarnation, NodeInstance, Supervisor, SupervisorSpec};
 
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
-use crate::{Tables, TablesConfig, children};
+use crate::start::children;
+use crate::{Tables, TablesConfig};
 
 /// How long anything may take before a test fails.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);

@@ -4,6 +4,7 @@ use super::{code_lines, product, report, sources};
 
 /// The support of the macros: the code that they generate, and the items of visible traits that they implement.
 const MACRO_SUPPORT: &[&str] = &[
+    "extensions/tables/src/durable.rs",
     "runtime/macros/src/",
     "runtime/src/actor.rs",
     "runtime/src/function.rs",
@@ -22,6 +23,11 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("runtime/src/diagnostics/problems.rs", "pub fn problems("),
     // Every type implements `Event`, so no program writes or calls this method.
     ("runtime/src/actor/events.rs", "fn type_name("),
+    // Only the crate's own impls of these visible traits define these methods, and only the crate calls them.
+    ("extensions/jobs/src/job.rs", "fn into_error("),
+    ("extensions/jobs/src/job/arguments.rs", "fn join("),
+    ("extensions/jobs/src/job/arguments.rs", "fn rearrange<"),
+    ("extensions/tables/src/proto/keys.rs", "fn append_part_kinds("),
     // This impl never applies, and only improves an error message.
     (
         "runtime/src/compile_errors.rs",

@@ -45,7 +45,16 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("observer", &["starlings"]),
-    ("shell", &["starlings", "starlings-jobs", "starlings-observer", "starlings-runner"]),
+    (
+        "shell",
+        &[
+            "starlings",
+            "starlings-jobs",
+            "starlings-observer",
+            "starlings-runner",
+            "starlings-tables",
+        ],
+    ),
     (
         "extensions/jobs",
         &[

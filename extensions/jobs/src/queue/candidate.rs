@@ -18,6 +18,7 @@ use starlings_runtime::internal::services::{LogRate, NodeForServices, Problem, S
 use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
 };
+use starlings_tables::internal::jobs::TablesForJobs as _;
 use starlings_tables::{TableError, Tables};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};

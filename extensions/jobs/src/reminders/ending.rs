@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
-use starlings_tables::durable::generated::{DueReminder, Occurrence, ReminderId};
+use starlings_tables::internal::jobs::{DueReminder, Occurrence, ReminderId, TxForJobs as _};
 use starlings_tables::{TableError, Tx};
 
 use super::{Delivery, Reminders};

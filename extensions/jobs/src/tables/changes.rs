@@ -1,5 +1,6 @@
 //! The changes that any node may make to a queue, within any transaction. The dispatcher sees them in its replica.
 
+use starlings_tables::internal::jobs::{TablesForJobs as _, TxForJobs as _};
 use starlings_tables::{TableError, Tables, Tx};
 
 use super::{CONTROLS, FORMAT, QueueRows};
@@ -240,7 +241,7 @@ impl QueueRows {
         tx: &mut Tx<'_>,
         count: usize,
     ) -> Result<Vec<(JobId, Status)>, TableError> {
-        use starlings_tables::proto::tree::Item as _;
+        use starlings_tables::internal::jobs::Item as _;
         let rows = self.dead.last(tx, count)?;
         let ids = rows.iter().filter_map(|row| JobId::at_end_of(row.key()));
         // All rows are read before the first error, so that a node without a replica fetches them together.

@@ -4,11 +4,11 @@
 
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
-use starlings_tables::proto::keys::Span;
-use starlings_tables::proto::row::Row;
-use starlings_tables::proto::tree::Item as _;
+use starlings_tables::internal::jobs::{
+    Item as _, ReservedSnapshot, Row, Span, TablesForJobs as _,
+};
 use starlings_tables::store::Store;
-use starlings_tables::{ReservedSnapshot, TableError, Tables, Tx};
+use starlings_tables::{TableError, Tables, Tx};
 
 use super::planning::queue_names;
 use super::{FORMAT, QueueRows, decode, missing_spec, peek};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{BoxFuture, Node};
-use starlings_tables::{ReservedSnapshot, TableError, Tables, Tx};
+use starlings_tables::internal::jobs::{ReservedSnapshot, TablesForJobs as _};
+use starlings_tables::{TableError, Tables, Tx};
 
 use super::QueueRows;
 use super::planning::queue_names;

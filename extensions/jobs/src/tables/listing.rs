@@ -1,9 +1,6 @@
 //! The pages of a list of jobs, which are read from the indexes in the local replica.
 
-use starlings_tables::ReservedSnapshot;
-use starlings_tables::proto::keys::Span;
-use starlings_tables::proto::row::Row;
-use starlings_tables::proto::tree::Item as _;
+use starlings_tables::internal::jobs::{Item as _, ReservedSnapshot, Row, Span};
 
 use super::{QueueRows, SpecRow, peek};
 use crate::proto::id::JobId;

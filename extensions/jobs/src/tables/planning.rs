@@ -3,10 +3,7 @@
 
 use std::cmp::Reverse;
 
-use starlings_tables::ReservedSnapshot;
-use starlings_tables::proto::keys::Span;
-use starlings_tables::proto::row::Row;
-use starlings_tables::proto::tree::Item as _;
+use starlings_tables::internal::jobs::{Item as _, ReservedSnapshot, Row, Span};
 
 use super::{CONTROLS, HEAD, QueueRows, decode, lane_prefix, peek, queues_table};
 use crate::proto::id::JobId;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_tables::{ReservedSnapshot, TableError, Tx};
+use starlings_tables::internal::jobs::ReservedSnapshot;
+use starlings_tables::{TableError, Tx};
 
 use super::{CONTROLS, HEAD, QueueRows, SpecRow, read};
 use crate::proto::id::JobId;

@@ -12,6 +12,7 @@ use starlings_fixtures::{Fallible, ms, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, NewJob, QueueHandle};
 use starlings_runtime::internal::services::NodeForServices;
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 

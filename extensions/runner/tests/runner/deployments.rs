@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, free_address};
+use starlings_postgres::internal::PostgresForRunner as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;

@@ -89,8 +89,7 @@ impl From<TableError> for RemoteBackupError {
 
 impl Tables {
     /// Writes a [backup](Tables::backup) of another node's tables to a file on this node's machine.
-    #[doc(hidden)]
-    pub async fn backup_from(
+    pub(crate) async fn backup_from(
         &self,
         node: &NodeId,
         path: &Path,

@@ -29,7 +29,6 @@ const CONTROLLER: &str = "starlings.durable";
 const CONTROLS_MAX: usize = 16;
 
 /// What the shell asks of a node. Its variants are sent.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Control {
     /// Calls [`Undelivered::retry`] on the message with this id.

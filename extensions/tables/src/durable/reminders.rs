@@ -17,13 +17,13 @@ use super::in_memory::{Book, Receipt, Staged, instance_of};
 use super::staging::add_change;
 use super::submit::StateChange;
 use super::wire::{Due, Occurrence, Proof, ReminderId, Response, Ticket, encode};
-use crate::ReservedTable;
 use crate::error::TableError;
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::state::commit::{Apply, Change};
 use crate::state::instance::Instance;
 use crate::store::StateKey;
+use crate::table::reserved::ReservedTable;
 use crate::transaction::Tx;
 
 /// Most tickets of one instance, beyond which the oldest is revoked. Its reminders overlap only after a dispatcher has failed.

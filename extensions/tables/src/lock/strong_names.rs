@@ -20,7 +20,6 @@ use crate::store::LockSpace;
 use crate::table::catalog::NAMES;
 
 /// The strong names of a node's actors, by serial. Reports read these, because the store may be unreachable.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct HeldStrongNames(Mutex<OrdMap<u64, Vec<String>>>);
 

@@ -190,8 +190,7 @@ impl State {
     }
 
     /// Lowers the number of replicas, so that a small simulation has guests.
-    #[doc(hidden)]
-    pub const fn limit_replicas(&mut self, count: usize) {
+    pub(crate) const fn limit_replicas(&mut self, count: usize) {
         self.membership.set_copies_max(count);
     }
 

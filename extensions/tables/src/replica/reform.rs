@@ -80,8 +80,7 @@ impl Tables {
     }
 
     /// Has another node [reform](Tables::reform) its tables.
-    #[doc(hidden)]
-    pub async fn reform_on(&self, node: &NodeId) -> Result<(), RemoteReformError> {
+    pub(crate) async fn reform_on(&self, node: &NodeId) -> Result<(), RemoteReformError> {
         retry(|| self.ask_to_reform(node)).await
     }
 

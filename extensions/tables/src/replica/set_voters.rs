@@ -69,8 +69,7 @@ impl Tables {
     }
 
     /// Has this node or another [set the voters](Tables::set_voters) of its tables.
-    #[doc(hidden)]
-    pub async fn set_voters_on(
+    pub(crate) async fn set_voters_on(
         &self,
         node: &NodeId,
         voters: Vec<String>,

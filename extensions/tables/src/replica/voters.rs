@@ -144,8 +144,7 @@ impl Tables {
     ///
     /// # Errors
     /// The store does not answer, refuses saved state, or is not that of the peers; or this voter does not vote yet.
-    #[doc(hidden)]
-    pub async fn try_store(
+    pub(crate) async fn try_store(
         &self,
         gossip: Option<GossipMembers>,
     ) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {

@@ -15,7 +15,6 @@ use crate::proto::WAIT_MAX;
 use crate::transaction::Tx;
 
 /// Lets an extension crate commit on behalf of an instance, without borrowing its context.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct OwnerFence(Arc<Instance>);
 

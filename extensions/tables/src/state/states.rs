@@ -49,7 +49,6 @@ pub struct SavedStates<T> {
 }
 
 /// What a [`SavedStates`] needs from the nodes that run the actors.
-#[doc(hidden)]
 pub trait StateHosts: Send + Sync {
     /// Whether other nodes may run the actors, and this node does not.
     fn are_elsewhere(&self) -> bool;
@@ -93,9 +92,8 @@ impl Tables {
 
 impl<T: DeserializeOwned> SavedStates<T> {
     /// Connects the handle to the nodes that run the actors.
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_hosts(self, hosts: Arc<dyn StateHosts>) -> Self {
+    pub(crate) fn with_hosts(self, hosts: Arc<dyn StateHosts>) -> Self {
         Self { hosts: Some(hosts), ..self }
     }
 

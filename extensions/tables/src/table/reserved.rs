@@ -97,9 +97,8 @@ impl ReservedSnapshot {
 
 impl Tables {
     /// Returns `None` on a guest, and until the replica has caught up for the first time.
-    #[doc(hidden)]
     #[must_use]
-    pub fn reserved_snapshot(&self) -> Option<ReservedSnapshot> {
+    pub(crate) fn reserved_snapshot(&self) -> Option<ReservedSnapshot> {
         self.shared().view.load_full().map(ReservedSnapshot)
     }
 
@@ -107,24 +106,21 @@ impl Tables {
     ///
     /// # Errors
     /// `NoQuorum` or `NoReplica`.
-    #[doc(hidden)]
-    pub async fn fresh_reserved_snapshot(&self) -> Result<ReservedSnapshot, TableError> {
+    pub(crate) async fn fresh_reserved_snapshot(&self) -> Result<ReservedSnapshot, TableError> {
         self.fresh_view().await.map(ReservedSnapshot)
     }
 
     /// Whether other nodes can connect to this node, but do not share its tables.
-    #[doc(hidden)]
     #[must_use]
-    pub fn are_private_in_a_cluster(&self) -> bool {
+    pub(crate) fn are_private_in_a_cluster(&self) -> bool {
         self.node().has_transport() && self.driver().read(|state| state.list().is_empty())
     }
 }
 
 impl Tx<'_> {
     /// The node that runs the transaction.
-    #[doc(hidden)]
     #[must_use]
-    pub fn node(&self) -> &starlings_runtime::Node {
+    pub(crate) fn node(&self) -> &starlings_runtime::Node {
         self.tables.node()
     }
 }

@@ -39,8 +39,7 @@ impl Tables {
 
     /// Tries a change without committing it, and returns the error with which the commit of an actor's state would refuse it, as far
     /// as this node can tell at once.
-    #[doc(hidden)]
-    pub fn rehearse(
+    pub(crate) fn rehearse(
         &self,
         change: &dyn Fn(&mut Tx<'_>) -> Result<(), TableError>,
     ) -> Result<(), TableError> {

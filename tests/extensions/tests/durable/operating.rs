@@ -1,7 +1,7 @@
 //! The report and the controls on which the shell's `durable` commands are built.
 
 use starlings::inspection::{Query, Report};
-use starlings::tables::durable::Control;
+use starlings_tables::internal::shell::Control;
 use starlings_testing::DatabaseFault;
 
 use super::*;

@@ -1,5 +1,7 @@
 //! Durable sends take effect once and in order, whatever is killed and when.
 
+use starlings_tables::internal::testing::TablesConfigForTests as _;
+
 use super::*;
 
 /// Makes transfers of 1 for a random time, and returns how many were acknowledged so far.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::{SimulatedDatabase, World};
 
 use crate::history::History;

@@ -8,6 +8,7 @@ use starlings_fixtures::rows::add;
 use starlings_fixtures::voters::{LIST, numbers};
 use starlings_fixtures::world::{spawn_all, start_tables, three_voters_with};
 use starlings_fixtures::{DEADLINE, assert_fails, simulate};
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

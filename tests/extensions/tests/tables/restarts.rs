@@ -11,6 +11,7 @@ use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, numbers, until_all_voters_up};
 use starlings_fixtures::world::{cut_off, heal, silence, start_tables, three_voters};
 use starlings_fixtures::{DEADLINE, assert_fails, reconnect, simulate};
+use starlings_tables::internal::shell::TablesForShell as _;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::subscriber::DefaultGuard;

@@ -13,6 +13,7 @@ use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, numbers};
 use starlings_fixtures::world::{on_disk, start_tables, three_voters, three_voters_with};
 use starlings_fixtures::{DEADLINE, assert_fails, paused, simulate};
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 

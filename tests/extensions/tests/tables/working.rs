@@ -13,6 +13,8 @@ use starlings_fixtures::world::{
     cut_off, heal, on_disk, start_tables, three_voters, three_voters_with,
 };
 use starlings_fixtures::{DEADLINE, simulate};
+use starlings_tables::internal::shell::TablesForShell as _;
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::{DatabaseFault, SimulatedDatabase, World};
 use tokio::time::{Instant, sleep};
 

@@ -1,11 +1,8 @@
 //! Seeds for the files of the tables: the write-ahead logs, and backups.
 
-use starlings_tables::fuzzing::{read_backup, with_checksum, write_backup};
-use starlings_tables::proto::Identity;
-use starlings_tables::proto::View;
-use starlings_tables::proto::row::Row;
-use starlings_tables::proto::rows::Rows;
-use starlings_tables::proto::wire::{Config, Entry, Group};
+use starlings_tables::fuzzing::{
+    Config, Entry, Group, Identity, Row, Rows, View, read_backup, with_checksum, write_backup,
+};
 
 use super::encoded;
 use crate::joined;

@@ -4,8 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use starlings_replication::internal::proto::{Input, Machine as _, Output, batch};
-use starlings_tables::proto::Answer;
-use starlings_tables::proto::wire::{HELLO, Outcome};
+use starlings_tables::fuzzing::{Answer, HELLO, Outcome};
 
 use crate::joined;
 use crate::targets::handshake::instance;

@@ -1,8 +1,6 @@
 //! The bytes of a backup of the tables.
 
-use starlings_tables::fuzzing::{read_backup, with_checksum, write_backup};
-use starlings_tables::proto::View;
-use starlings_tables::proto::row::Row;
+use starlings_tables::fuzzing::{Row, View, read_backup, with_checksum, write_backup};
 
 /// The input gets a correct checksum, because nearly every mutation would otherwise be refused.
 pub fn run(bytes: &[u8]) {

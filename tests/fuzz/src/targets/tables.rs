@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use starlings_replication::internal::proto::batch;
-use starlings_tables::proto::wire::{Change, Write};
-use starlings_tables::proto::{Answer, Event, Setup, Sizes, State};
+use starlings_tables::fuzzing::{Answer, Change, Event, Setup, Sizes, State, Write};
 
 use super::handshake::instance;
 use super::story::{Lives, Story};

@@ -3,8 +3,7 @@
 //! Each part of the input is one step, and its first byte selects the kind.
 
 use bytes::Bytes;
-use starlings_tables::fuzzing::{Contents, MemoryFile};
-use starlings_tables::proto::wire::Entry;
+use starlings_tables::fuzzing::{Contents, Entry, MemoryFile};
 
 use crate::parts;
 

@@ -11,6 +11,7 @@ use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
 use starlings_processes::shop::COOKIE;
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 type Failure = Box<dyn Error + Send + Sync>;

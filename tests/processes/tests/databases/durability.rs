@@ -8,6 +8,7 @@ use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
+use starlings_redis::internal::RedisForRunner as _;
 
 use crate::common::{Log, admin_of, node_with, node_with_jobs, serve_tallies, tally};
 use crate::servers::{PASSWORD, PostgresServer, Process};

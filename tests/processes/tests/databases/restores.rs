@@ -6,6 +6,7 @@ use starlings::prelude::*;
 use starlings::store::{StateKey, Store as _};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
+use starlings_postgres::internal::PostgresForRunner as _;
 use starlings_redis::Redis;
 
 use crate::common::{admin_of, node_with, serve_tallies, stored, tally};

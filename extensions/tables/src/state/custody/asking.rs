@@ -37,7 +37,6 @@ struct Answering;
 type Service = Arc<Driver<(), Answering>>;
 
 /// Returns the child spec of the server, for the supervisor of the built-in services of a node with a network.
-#[doc(hidden)]
 #[must_use]
 pub fn child() -> ChildSpec {
     Driver::child("custody", service)

@@ -5,6 +5,7 @@ use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{DEADLINE, ms, secs, simulate, supervise};
+use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::World;
 use tokio::time::sleep;
 
