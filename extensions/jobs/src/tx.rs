@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 
+use starlings_tables::internal::jobs::TxForJobs;
 use starlings_tables::{TableError, Tx};
 
 use crate::handle::{Cancel, QueueHandle};

@@ -68,7 +68,7 @@ use starlings_runtime::NodeId;
 use starlings_runtime::internal::services::{outlasts, splitmix64};
 pub(crate) use state::NotCreated;
 pub(crate) use state::StandaloneWrite;
-pub use state::{GuestStatus, Setup, State, Status};
+pub use state::{GuestStatus, Setup, State};
 
 use rows::Rows;
 use wire::Group;

@@ -1,4 +1,4 @@
 //! The state machines of discovery. They are pure, so they can be simulated completely.
 
 pub(crate) mod mesh;
-pub mod places;
+pub(crate) mod places;

@@ -23,16 +23,16 @@ mod tests;
 
 /// How long a source with a single place is protected from eviction. This allows two round trips to the other side of
 /// the world.
-pub const SPARED: Duration = Duration::from_millis(500);
+pub(crate) const SPARED: Duration = Duration::from_millis(500);
 
 /// How long each place of a source with several places is protected from eviction. A handshake within a data centre
 /// takes a tenth of this time. With 256 places, the listener can cycle through 12,800 unauthenticated connections per
 /// second.
-pub const SPARED_OF_MANY: Duration = Duration::from_millis(20);
+pub(crate) const SPARED_OF_MANY: Duration = Duration::from_millis(20);
 
 /// The places of one listener.
 #[derive(Debug)]
-pub struct Places {
+pub(crate) struct Places {
     places_max: usize,
     /// Held places, in the order in which they were taken.
     held: OrdMap<u64, Held>,
@@ -60,7 +60,7 @@ pub enum Room {
 
 /// A place that was taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entered {
+pub(crate) struct Entered {
     /// The number of the place.
     pub number: u64,
     /// The place that was evicted. It has been freed, and the driver must close its connection.
@@ -70,19 +70,19 @@ pub struct Entered {
 impl Places {
     /// Creates this many places, all of them free.
     #[must_use]
-    pub const fn new(places_max: usize) -> Self {
+    pub(crate) const fn new(places_max: usize) -> Self {
         Self { places_max, held: OrdMap::new(), sources: OrdMap::new(), entered: 0 }
     }
 
     /// Whether this place is held.
     #[must_use]
-    pub fn has(&self, number: u64) -> bool {
+    pub(crate) fn has(&self, number: u64) -> bool {
         self.held.contains_key(&number)
     }
 
     /// Whether a connection may enter.
     #[must_use]
-    pub fn room(&self, now: Duration) -> Room {
+    pub(crate) fn room(&self, now: Duration) -> Room {
         if self.held.len() < self.places_max {
             return Room::Now;
         }
@@ -94,7 +94,7 @@ impl Places {
     }
 
     /// Takes a place for a connection from `source`. `None` if there is no room now.
-    pub fn enter(&mut self, now: Duration, source: &str) -> Option<Entered> {
+    pub(crate) fn enter(&mut self, now: Duration, source: &str) -> Option<Entered> {
         let mut gives_way = None;
         if self.held.len() >= self.places_max {
             let (_, number) = self.next_eviction().filter(|(at, _)| *at <= now)?;
@@ -110,7 +110,7 @@ impl Places {
 
     /// Records that the dialler in this place has authenticated, which protects it from eviction. Has no effect if the
     /// place is free.
-    pub fn prove(&mut self, number: u64) {
+    pub(crate) fn prove(&mut self, number: u64) {
         if let Some(held) = self.held.get(&number)
             && let Some(unproven) = self.sources.get_mut(&held.source)
         {
@@ -122,7 +122,7 @@ impl Places {
     }
 
     /// Frees this place. Has no effect if it is already free.
-    pub fn leave(&mut self, number: u64) {
+    pub(crate) fn leave(&mut self, number: u64) {
         self.prove(number);
         self.held.remove(&number);
     }

@@ -233,7 +233,6 @@ pub struct Route {
 
 /// A message between members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the comment of each variant explains its fields")]
 pub enum Body {
     /// Would the receiver vote for the sender in this term?
     PreVote { number: u64, term: u64, last: Position },
@@ -404,7 +403,6 @@ pub struct Change<'a> {
 
 /// What a transaction has read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the variants say it")]
 pub enum Read<'a> {
     /// One key, and whether it had a row.
     Key {
@@ -446,7 +444,6 @@ pub struct Write<'a> {
 /// A change that a list of writes cannot express. It is applied together with the [`Change`] before it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the variants say it")]
 pub enum Command<'a> {
     /// Adds to the `i64` in a row, or to 0 if there is none. A row of another form, or an overflow, is a conflict.
     Add {

@@ -22,7 +22,7 @@ use starlings_runtime::internal::services::RetryPolicy;
 const PROBES_MAX: usize = 16;
 
 /// Most addresses that one strategy may report. Further ones are ignored.
-pub const PLACES_MAX: usize = 4096;
+pub(crate) const PLACES_MAX: usize = 4096;
 
 /// Shortest delay between two polls.
 const AGAIN_MIN: Duration = Duration::from_millis(10);
@@ -53,7 +53,7 @@ impl DiscoveredNode {
 
 /// An input of the state machine.
 #[derive(Debug, Clone)]
-pub enum Input {
+pub(crate) enum Input {
     /// A poll of a strategy succeeded.
     Found {
         /// The index of the strategy.
@@ -99,7 +99,7 @@ pub enum Input {
 
 /// An action for the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Output {
+pub(crate) enum Output {
     /// Poll the strategy with this index.
     Look(usize),
     /// Ask which node is at an address.
@@ -110,7 +110,7 @@ pub enum Output {
 
 /// The state of one strategy.
 #[derive(Debug, Clone, Default)]
-pub struct Source {
+pub(crate) struct Source {
     /// The places of its last answer.
     pub places: OrdSet<DiscoveredNode>,
     /// Why the last poll failed, or why part of its result was ignored.
@@ -149,7 +149,7 @@ enum NameHolder {
 
 /// The places of all strategies.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     me: NodeId,
     sources: Vec<Source>,
     targets: OrdMap<String, Target>,
@@ -166,7 +166,7 @@ fn backoff(failures: u32) -> Duration {
 impl State {
     /// Creates a state in which nothing has been found yet.
     #[must_use]
-    pub fn new(me: NodeId, strategies: usize) -> Self {
+    pub(crate) fn new(me: NodeId, strategies: usize) -> Self {
         let source = Source { next: Some(Duration::ZERO), ..Source::default() };
         let (targets, up, left) = Default::default();
         Self { me, sources: vec![source; strategies], targets, up, left }
@@ -174,19 +174,19 @@ impl State {
 
     /// Returns the state of each strategy.
     #[must_use]
-    pub fn sources(&self) -> &[Source] {
+    pub(crate) fn sources(&self) -> &[Source] {
         &self.sources
     }
 
     /// Returns the node that was last seen at an address.
     #[must_use]
-    pub fn node_at(&self, address: &str) -> Option<&NodeId> {
+    pub(crate) fn node_at(&self, address: &str) -> Option<&NodeId> {
         self.targets.get(address)?.node.as_ref()
     }
 
     /// Returns an address at which a later process with this node's name has answered the latest probe.
     #[must_use]
-    pub fn later_duplicate(&self) -> Option<&str> {
+    pub(crate) fn later_duplicate(&self) -> Option<&str> {
         let mut targets = self.targets.iter();
         let (address, _) = targets.find(|(_, it)| it.name_holder == Some(NameHolder::Later))?;
         Some(address)
@@ -194,7 +194,7 @@ impl State {
 
     /// Whether every strategy has been polled, and every address has been tried.
     #[must_use]
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.sources.iter().all(|source| source.has_polled)
             && self
                 .targets
@@ -203,7 +203,7 @@ impl State {
     }
 
     /// Handles one input.
-    pub fn handle(&mut self, now: Duration, input: Input, outbox: &mut Vec<Output>) {
+    pub(crate) fn handle(&mut self, now: Duration, input: Input, outbox: &mut Vec<Output>) {
         match input {
             Input::Found { strategy, places, refused, again_after } => {
                 self.on_found(now, strategy, places, refused, again_after);
@@ -236,7 +236,7 @@ impl State {
 
     /// When [`Input::Elapsed`] is due.
     #[must_use]
-    pub fn deadline(&self) -> Option<Duration> {
+    pub(crate) fn deadline(&self) -> Option<Duration> {
         let has_room = self.probes_in_flight() < PROBES_MAX;
         let targets = self.targets.values().filter(|target| has_room && self.needs_probe(target));
         let sources = self.sources.iter().filter_map(|source| source.next);

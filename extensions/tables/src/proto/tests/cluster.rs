@@ -12,7 +12,8 @@ use starlings_simulator::world::{NetworkConditions, Random, Step, World};
 use crate::proto::row::Row;
 use crate::proto::tests::machine::{Command, Disk, Event, Node, WANTED};
 use crate::proto::tests::serial::TablesSerial;
-use crate::proto::{State, Status};
+use crate::proto::State;
+use crate::proto::state::Status;
 
 pub(super) const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
