@@ -38,6 +38,7 @@ pub(crate) use creation::NotCreated;
 use guest::Guest;
 pub use guest::GuestStatus;
 pub(crate) use standalone::StandaloneWrite;
+#[cfg(test)]
 pub use status::Status;
 
 type Outbox = Vec<Output<Event>>;
