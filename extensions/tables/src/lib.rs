@@ -41,7 +41,11 @@ mod file;
 pub mod fuzzing;
 mod kept_keys;
 mod lock;
-#[allow(unreachable_pub, unnameable_types, reason = "only a build for the fuzz targets exports these items")]
+#[allow(
+    unreachable_pub,
+    unnameable_types,
+    reason = "only a build for the fuzz targets exports these items"
+)]
 mod proto;
 mod replica;
 mod retries;

@@ -112,7 +112,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     fn durable_format(&self) -> Answer<'_, DurableFormat>;
 
     /// Durably sets the format, unless the stored one is later. From `Rows` on, the database must refuse the takeovers and writes of
-    /// nodes of 0.1.4. The node uses the methods below only in that format.
+    /// nodes that know only `Embedded`. The node uses the methods below only in that format.
     fn raise_durable_format(&self, format: DurableFormat) -> Answer<'_, ()>;
 
     /// Returns the first `count` rows within up to 1,024 ranges, which are sorted and disjoint, from one snapshot. `count` is 1 to

@@ -52,6 +52,8 @@ fn check_layers(folder: &str, extended: &Extended) {
     for File { path, layer, code } in files {
         for (number, line) in code_lines(code).filter(|(_, line)| (path, *line) != EXCEPTION) {
             let line = line.split('"').next().unwrap();
+            // An exported macro names the paths that other crates see.
+            let line = line.split("$crate::internal").next().unwrap();
             let imported =
                 words_after("crate::", line).filter_map(|name| layers.get_key_value(name));
             let called = words_after(".", line)

@@ -178,7 +178,7 @@ fn read_retired(
 /// Lost peers.
 impl Peers {
     /// Starts to wait for the return of a lost peer, if some of its data has not arrived.
-    pub(super) fn await_lost(
+    pub(super) fn wait_for_lost(
         &mut self,
         now: Duration,
         node: &NodeInstance,

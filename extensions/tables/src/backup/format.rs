@@ -26,7 +26,7 @@ use crate::table::catalog::{STATES, check_name, has_durable_rows};
 
 const MAGIC: &[u8; 16] = b"starlings-backup";
 
-/// The latest format. It has the bytes of format 1, and marks tables in which durable actors use rows, so that 0.1.4 refuses them.
+/// The latest format. It has the bytes of format 1, and marks tables in which durable actors use rows, so that a reader of format 1 refuses them.
 pub(super) const FORMAT: u32 = 2;
 
 /// The bytes that are written to the file, or sent to another node, at a time. 256 KiB: a gigabyte takes 4,096 round

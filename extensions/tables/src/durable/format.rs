@@ -4,7 +4,7 @@
 //! once an actor has used rows, all its later instances do.
 //!
 //! The switch cannot be undone, and restarts the durable actors of 0.1.8, so it is left to the operator while such a node is connected.
-//! A node that is cut off goes unnoticed, but loses nothing: to that node, this is the operator's switch.
+//! A node that is cut off goes unnoticed, but loses nothing: it finds the store as if the operator had switched it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -60,7 +60,7 @@ impl Tables {
             DurableFormat::Rows => Ok(true),
             DurableFormat::Undecided => Ok(false),
             DurableFormat::Embedded => Err(DurableError::Failed(
-                "the store has the format of 0.1.4: start a node that runs durable actors, or run `durable switch` in the shell".to_owned(),
+                "the store is not switched to rows: start a node that runs durable actors, or run `durable switch` in the shell".to_owned(),
             )),
         }
     }

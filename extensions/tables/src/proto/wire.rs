@@ -48,8 +48,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// Whether `reform` or a restore has made this group to replace another. A random salt, as in the files that release 0.1.3
-    /// wrote, begins a new lineage.
+    /// Whether `reform` or a restore has made this group to replace another. A random salt, as in some files of format 3,
+    /// begins a new lineage.
     pub(super) fn supersedes(self, other: Self) -> bool {
         (self.began, self.salt) > (other.began, other.salt) && self.lineage() == other.lineage()
     }

@@ -5,7 +5,7 @@
 //! overtakes a later one.
 //!
 //! A store removes the owner together with the state, and an absent record does not show who has removed it. So a durable actor
-//! clears its state by saving a [blank] value, which it removes when it exits. Release 0.1.4 refuses that value for other actors.
+//! clears its state by saving a [blank] value, which it removes when it exits. Builds without rows refuse that value for other actors.
 //! They remove the record, and claim it again only if the store has confirmed that the removal was theirs.
 //!
 //! A save that stays unanswered fails with `Forgotten` and not with `Unknown`, because the caller has no way to learn

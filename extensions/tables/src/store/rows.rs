@@ -6,11 +6,11 @@ use bytes::Bytes;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DurableFormat {
-    /// Release 0.1.5 or a later one has created the store. The first durable actor chooses `Rows`.
+    /// The store is new, and no durable actor has used it. The first durable actor chooses `Rows`.
     Undecided,
-    /// They are embedded in the record of each actor, as in release 0.1.4. The first node that runs durable actors converts them.
+    /// They are embedded in the record of each actor. The first node that runs durable actors converts them.
     Embedded,
-    /// Each is a row. Nodes of 0.1.4 are refused.
+    /// Each is a row. Nodes that know only `Embedded` are refused.
     Rows,
 }
 

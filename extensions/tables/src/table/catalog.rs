@@ -80,7 +80,7 @@ impl<'a> Description<'a> {
     }
 }
 
-/// Whether durable actors use rows. Release 0.1.4 would ignore those, so it must not use such tables.
+/// Whether durable actors use rows. A build that knows only embedded messages would ignore those, so it must not use such tables.
 pub(crate) fn has_durable_rows(rows: &Rows) -> bool {
     rows.get(DURABLE_META, HAS_ROWS).is_some()
 }

@@ -76,7 +76,8 @@ impl Account {
 
 /// Copies the records of the format `Embedded` from a backup. `durable/switching.rs` describes them.
 async fn copy_old_records(store: impl Store) -> Fallible {
-    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/../extensions/tests/durable/embedded.backup");
+    let backup =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../extensions/tests/durable/embedded.backup");
     let folder = tempfile::tempdir()?;
     let config = TablesConfig::voters(["a@test"]).stored_in(folder.path().join("tables"));
     config.restore("a@test", backup).await?;

@@ -9,11 +9,11 @@ use starlings_replication::internal::proto::Machine as _;
 use starlings_simulator::invariant::Invariant;
 use starlings_simulator::world::{NetworkConditions, Random, Step, World};
 
+use crate::proto::State;
 use crate::proto::row::Row;
+use crate::proto::state::Status;
 use crate::proto::tests::machine::{Command, Disk, Event, Node, WANTED};
 use crate::proto::tests::serial::TablesSerial;
-use crate::proto::State;
-use crate::proto::state::Status;
 
 pub(super) const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
