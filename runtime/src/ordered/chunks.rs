@@ -34,7 +34,7 @@ pub(super) struct Cursor {
     remaining: usize,
 }
 
-/// A sorted map. See [the module](super) for how it differs from `BTreeMap`.
+/// A sorted map. The module `ordered` says how it differs from `BTreeMap`.
 pub struct OrdMap<K, V> {
     /// A chunk is empty only if it is the only one. `ManuallyDrop` keeps the entries out of the owner's drop glue, which
     /// rustc copies into each codegen unit.

@@ -7,7 +7,7 @@ use std::ops::RangeBounds;
 use super::OrdMap;
 use super::iter::{IntoKeys, KeyRange, Keys};
 
-/// A sorted set. See [the module](super) for how it differs from `BTreeSet`.
+/// A sorted set. The module `ordered` says how it differs from `BTreeSet`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OrdSet<K>(OrdMap<K, ()>);
 

@@ -17,7 +17,7 @@ mod tests;
 /// The maximum number of concurrent handshakes on one listener of a transport that uses certificates or HTTP.
 ///
 /// Each may take up to [`HANDSHAKE_TIMEOUT`]. At the limit, a new connection replaces a slow one: see
-/// [`crate::proto::places`]. The limit equals that for session handshakes, and each handshake costs a socket and its
+/// `proto::places`. The limit equals that for session handshakes, and each handshake costs a socket and its
 /// buffers.
 pub const PIPE_HANDSHAKES_MAX: usize = 256;
 

@@ -1,7 +1,7 @@
 //! The port mapper's server, which one node runs for all nodes of its machine.
 //!
 //! Anybody may register anything, because clients verify the proofs. Old connections are evicted for new ones in the
-//! same way as handshakes (see [`starlings_transport::arrivals`]), unless they have proven a name.
+//! same way as handshakes (see [`Arrivals`]), unless they have proven a name.
 
 use std::io;
 use std::sync::Arc;
