@@ -2,8 +2,6 @@
 
 #![cfg(feature = "reports")]
 
-pub use starlings_replication::internal::reports::ReportsForServers;
-
 #[cfg(feature = "net")]
 pub use crate::net::reports::peers_in;
 pub use crate::reports::is_internal_type;

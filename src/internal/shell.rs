@@ -2,8 +2,6 @@
 
 #![cfg(feature = "net")]
 
-#[cfg(feature = "cache")]
-pub use starlings_cache::internal::shell::{CacheEntryForShell, CacheForShell, inspection};
 pub use starlings_discovery::internal::builder::split_urls;
 #[cfg(feature = "keyed")]
 pub use starlings_keyed::internal::shell as control;

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use crate::cookie::{Cookie, PROOF_BYTES, Prover, Said};
+use crate::cookie::{Cookie, Prover, Said};
 use crate::frame::{self, Envelopes, Frames};
 use crate::pack;
 #[cfg(feature = "tls")]
@@ -28,7 +28,7 @@ pub fn named(binding: Binding, certificate: &[u8]) -> Option<PeerIdentity> {
 
 /// The proof that a peer with this cookie sends in its handshake.
 #[must_use]
-pub fn prove(cookie: &Cookie, prover: Prover, said: Said<'_>) -> [u8; PROOF_BYTES] {
+pub fn prove(cookie: &Cookie, prover: Prover, said: Said<'_>) -> [u8; wire::PROOF_BYTES] {
     cookie.prove(prover, said)
 }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 use starlings::caches::{Cache, CacheEntry, Confirm, OpenCaches as _};
-use starlings::internal::shell::inspection::{self, Collection};
-use starlings::internal::shell::{CacheEntryForShell, CacheForShell};
 use starlings::runtime::internal::services::{Form, decode_kept};
+use starlings_cache::internal::shell::inspection::{self, Collection};
+use starlings_cache::internal::shell::{CacheEntryForShell, CacheForShell};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 

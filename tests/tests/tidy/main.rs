@@ -44,11 +44,12 @@ const LAYERS: &[(&str, &[&str])] = &[
             "starlings-transport",
         ],
     ),
-    ("observer", &["starlings"]),
+    ("observer", &["starlings", "starlings-replication"]),
     (
         "shell",
         &[
             "starlings",
+            "starlings-cache",
             "starlings-jobs",
             "starlings-observer",
             "starlings-runner",

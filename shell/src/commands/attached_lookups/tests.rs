@@ -2,9 +2,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use starlings::commands::Commands;
-use starlings::internal::shell::CacheForShell;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_cache::internal::shell::CacheForShell;
 
 use super::*;
 use crate::types::Counter;

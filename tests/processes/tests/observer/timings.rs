@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use starlings::internal::observer::ReportsForServers;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, alone, memory};
 use starlings_observer::Observer;
+use starlings_replication::internal::reports::ReportsForServers;
 
 use crate::diagnosed::{KIND, Till, TillMethods as _, host_tills, row_where, text};
 use crate::prometheus::value;
