@@ -7,6 +7,7 @@ use starlings::store::{DatabaseError, StateKey, Store};
 use starlings::until;
 use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
+use starlings_postgres::internal::PostgresForRunner;
 use starlings_redis::Redis;
 use starlings_redis::internal::RedisForRunner as _;
 

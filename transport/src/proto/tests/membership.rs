@@ -111,8 +111,7 @@ fn halves_of_a_healed_partition_find_each_other() {
 #[test]
 #[ignore = "slow"]
 fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
-    let mut config = Config::default();
-    config.down_memory = secs(60);
+    let config = Config { down_memory: secs(60), ..Config::default() };
     let mut net = Net::new(1, 10, config);
     net.start(0, &[]);
     net.start(1, &[0]);
