@@ -146,6 +146,19 @@ async fn a_listed_key_can_be_pasted_into_cache_get() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn concurrent_reads_of_an_absent_key_wait_for_each_others_scans() {
+    let lobby = Lobby::start().await;
+    let cache = lobby.a.open_cache("farm").await.unwrap();
+    for number in 0..20_000_u32 {
+        cache.put(&number.to_string(), &number).unwrap();
+    }
+
+    let get = || read(&lobby.shell.node, lobby.a.name(), "farm", "absent");
+    let (first, second, third) = tokio::join!(get(), get(), get());
+    assert_eq!([first, second, third], [const { Ok(Value::Null) }; 3]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn sets_and_maps_are_listed_once_and_read_by_their_names() {
     let mut lobby = Lobby::start().await;
     let cache = lobby.a.open_cache("farm").await.unwrap();
