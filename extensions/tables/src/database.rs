@@ -80,6 +80,16 @@ impl Database {
         self.store.states(&records::page_of(&records::kept_kind(""), 1)).await.map(drop)
     }
 
+    /// Lists the kinds of the saved states, or returns `None` if the database forbids that. This is not counted, because the
+    /// database is healthy without that permission: Redis asks for it only when it is switched from the format `Embedded`.
+    pub(crate) async fn try_kinds(&self) -> Result<Option<Vec<String>>, DatabaseError> {
+        self.check_gate()?;
+        match self.store.kinds().await {
+            Err(DatabaseError::Misconfigured(_)) => Ok(None),
+            kinds => kinds.map(Some),
+        }
+    }
+
     pub(crate) fn has_fault(&self) -> bool {
         self.health.lock().fault().is_some()
     }

@@ -102,6 +102,8 @@ impl Control {
             Self::Switch => {
                 tables.durable_format().await?;
                 tables.switch_to_rows().await?;
+                // The outboxes must be converted even if no node runs durable actors.
+                Upkeep::join(tables.node(), &[]);
                 Ok(true)
             }
         }

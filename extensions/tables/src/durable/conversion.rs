@@ -32,7 +32,7 @@ use crate::service::Tables;
 use crate::state::in_database::InDatabase;
 use crate::state::in_tables::{InTables, row_key};
 use crate::state::record::Record;
-use crate::store::{DurableFormat, RowChange, StateKey, StateRange, StoredState};
+use crate::store::{DatabaseError, DurableFormat, RowChange, StateKey, StateRange, StoredState};
 use crate::table::catalog::STATES;
 use crate::transaction::{Encoded, Tx};
 
@@ -223,8 +223,11 @@ impl Tables {
             return Ok(true);
         }
 
+        // A database that forbids this cannot have been switched from `Embedded`. Without the row, the next start tries again.
+        let Some(kinds) = self.stored_kinds().await? else { return Ok(true) };
+
         let mut is_done = true;
-        for kind in self.stored_kinds().await? {
+        for kind in kinds {
             let mut range = all_of(&kind);
             while let Some(keys) =
                 self.next_old_records(&mut range, |ledger| !ledger.lines.is_empty()).await?
@@ -318,9 +321,10 @@ impl Tables {
         }
     }
 
-    async fn stored_kinds(&self) -> Result<Vec<String>, TableError> {
+    /// Returns `None` if the database forbids listing them.
+    async fn stored_kinds(&self) -> Result<Option<Vec<String>>, TableError> {
         if let Some(database) = self.database() {
-            return database.begin().insist(Purpose::Read, || database.store.kinds()).await;
+            return database.try_kinds().await.map_err(DatabaseError::into_read_error);
         }
 
         let mut kinds = Vec::new();
@@ -330,7 +334,7 @@ impl Tables {
             span.from = beginning_with(bytes_of(&kind)).to;
             kinds.push(kind);
         }
-        Ok(kinds)
+        Ok(Some(kinds))
     }
 
     async fn first_records(&self, span: &Span, count: usize) -> Result<Vec<Row>, TableError> {

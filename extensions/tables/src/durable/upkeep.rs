@@ -2,6 +2,7 @@
 //! their request IDs expire, and converts their outboxes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use parking_lot::Mutex;
 use starlings_runtime::Node;
@@ -23,18 +24,18 @@ use crate::store::StoredRow;
 pub(super) struct Upkeep {
     /// The types to which this node's actors send, by name.
     receivers: Mutex<OrdMap<&'static str, Receiver>>,
+    is_started: AtomicBool,
 }
 
 impl Upkeep {
     /// Adds the receivers of an actor type, which include that type. The first call starts the task.
     pub(super) fn join(node: &Node, receivers: &[Receiver]) {
         let upkeep = node.extension(Self::default);
-        let mut known = upkeep.receivers.lock();
-        let is_first = known.is_empty();
-        known.extend(receivers.iter().map(|receiver| (receiver.name, *receiver)));
-        drop(known);
+        let named = receivers.iter().map(|receiver| (receiver.name, *receiver));
+        upkeep.receivers.lock().extend(named);
 
-        if is_first {
+        let was_started = upkeep.is_started.swap(true, SeqCst);
+        if !was_started {
             node.run(upkeep.drive(Tables::of(node)));
         }
     }

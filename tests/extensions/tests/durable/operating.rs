@@ -66,7 +66,6 @@ fn an_old_store_advises_the_switch_and_lists_its_messages_afterwards() {
 
         assert!(run(&node, Control::Switch).await?);
         assert!(run(&node, Control::IsSwitched).await?);
-        Supervisor::one_for_one().child(bank().remove(0)).start(&node).await?;
         sleep(secs(15)).await;
         assert_eq!(first(&list(&node, "late/k").await?, "waiting"), "3");
         Ok(())

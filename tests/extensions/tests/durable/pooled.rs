@@ -17,6 +17,8 @@ pub(super) struct Pooled {
     pub(super) messages_read: Arc<AtomicU64>,
     /// How many more changes reach the database. Later ones hang.
     pub(super) changes_left: Arc<AtomicU64>,
+    /// Whether listing the kinds is refused, as by a Redis whose ACL lacks `SCAN`.
+    pub(super) forbids_kinds: bool,
 }
 
 impl Pooled {
@@ -26,6 +28,7 @@ impl Pooled {
             connections: Semaphore::new(2),
             messages_read: Arc::default(),
             changes_left: Arc::new(AtomicU64::new(u64::MAX)),
+            forbids_kinds: false,
         }
     }
 
@@ -136,6 +139,10 @@ impl store::Store for Pooled {
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
+        if self.forbids_kinds {
+            let refusal = store::DatabaseError::Misconfigured("the ACL lacks `SCAN`".into());
+            return Box::pin(std::future::ready(Err(refusal)));
+        }
         self.database.kinds()
     }
 }

@@ -150,6 +150,24 @@ fn a_host_that_starts_without_its_database_converts_it_later() {
     });
 }
 
+#[test]
+fn a_new_database_that_forbids_listing_the_kinds_is_healthy() {
+    seeds(1).run(async |world| {
+        let own = world.clone();
+        let startup = async move |builder: NodeBuilder| {
+            let store = Pooled { forbids_kinds: true, ..Pooled::new(&own) };
+            builder.store(store).provide(Arc::<Outside>::default()).start().await
+        };
+        let [node] = world.start(["a"], startup).await?;
+        start_late(&node).await?;
+        late(&node).deposit(1).await?;
+
+        sleep(secs(60)).await;
+        assert!(node.problems().is_empty(), "{:?}", node.problems());
+        Ok(())
+    });
+}
+
 struct Saver;
 
 #[actor(name = "test.saver")]
