@@ -5,6 +5,7 @@ use std::time::Duration;
 use starlings_registry::Key;
 use starlings_replication::internal::proto::{Machine, Output};
 use starlings_runtime::AnyPid;
+use starlings_runtime::internal::services::PidForServices;
 
 use crate::KindInfo;
 use crate::proto::{Outbox, Shape, State};

@@ -128,7 +128,9 @@ async fn a_report_that_hangs_holds_two_threads() {
                 api(address, TOKEN, &format!("name=hangs&filter={filter}")).1["answers"][0][1]
                     .take()
             };
-            scope.spawn(move || until(ask, |answer| answer["error"].is_string()));
+            scope.spawn(move || {
+                until(ask, |answer| answer["is_timeout"] == true || answer["error"].is_string())
+            });
         }
     });
     assert_eq!(begun.load(Ordering::Relaxed), 2);
