@@ -49,7 +49,7 @@ struct Member {
 impl Member {
     fn new() -> Self {
         let me = instance("a@h");
-        let (now, config) = (Duration::ZERO, Config::default());
+        let (now, config) = (Duration::ZERO, GossipTimings::default());
         let state = State::new(now, me, address("a@h"), &cookie(), config, 1);
         let mut member = Self { state, now, up: BTreeMap::new(), number: 0 };
         member.handle(Input::Join(vec![address("b@h")]));
