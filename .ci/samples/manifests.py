@@ -7,6 +7,9 @@ from pathlib import Path
 from pages import BLOCK, pages_of
 from release import Failure
 
+# The helpers of Starlings' own tests, which are not published. Users do not copy the tests that need them.
+PRIVATE_PACKAGE = "starlings-fixtures"
+
 
 def check_manifests(release, root, packages):
     by_folder = {Path(package["manifest_path"]).parent: package for package in packages}
@@ -32,7 +35,7 @@ def missing(text, folder, by_folder):
     manifest = tomllib.loads(text)
     dependencies = [*manifest.get("dependencies", {}).items(), *manifest.get("dev-dependencies", {}).items()]
     for key, dependency in dependencies:
-        if isinstance(dependency, str) or "path" not in dependency:
+        if isinstance(dependency, str) or "path" not in dependency or key == PRIVATE_PACKAGE:
             continue
 
         name = dependency.get("package", key)

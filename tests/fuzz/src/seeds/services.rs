@@ -12,7 +12,7 @@ use starlings_registry::{Key, Metadata};
 use starlings_replication::internal::proto::batch::{self, Batch, Need};
 use starlings_replication::internal::proto::feed::{Feed, HAVE};
 use starlings_replication::internal::proto::readers::Have;
-use starlings_replication::internal::proto::{Input, Machine as _, Output};
+use starlings_replication::internal::proto::{Input, Machine, Output};
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::hosting::Encoded;
 
@@ -183,11 +183,13 @@ pub fn cache() -> Vec<Vec<u8>> {
     cache_with(replica)
 }
 
+type Outbox<R> = Vec<Output<<R as Machine>::Event>>;
+
 fn cache_with<R: Replica>(new: fn(NodeInstance) -> R) -> Vec<Vec<u8>> {
     let (a, b) = (instance("a@h"), instance("b@h"));
     let mut replicas = [new(a.clone()), new(b.clone())];
     let (mut sent, mut flying) = (Vec::new(), Vec::new());
-    let mut act = |replica: usize, act: &mut dyn FnMut(&mut R, &mut Vec<Output<R::Event>>)| {
+    let mut act = |replica: usize, act: &mut dyn FnMut(&mut R, &mut Outbox<R>)| {
         let mut outbox = Vec::new();
         act(&mut replicas[replica], &mut outbox);
         let bytes = outbox.into_iter().filter_map(|output| match output {
