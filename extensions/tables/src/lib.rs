@@ -46,6 +46,10 @@ mod lock;
     unnameable_types,
     reason = "only a build for the fuzz targets exports these items"
 )]
+#[cfg_attr(
+    not(feature = "durable"),
+    allow(dead_code, unused_imports, reason = "only the file carries out the protocol's saves")
+)]
 mod proto;
 mod replica;
 mod retries;
