@@ -23,7 +23,7 @@ pub(crate) struct Unsaved {
     /// All replicas by index, each with the number of its operations that were seen. Free indices are `None`.
     pub replicas: Vec<Option<(ReplicaId, u64)>>,
     /// The retired replicas, and their last numbers.
-    pub past: Vec<(ReplicaId, u64)>,
+    pub retired: Vec<(ReplicaId, u64)>,
     /// Writes that were removed before they arrived.
     pub gone: Vec<(Dot, Gone)>,
     /// What was seen of single parts of the hash space beyond `replicas`: the part, and a number for each replica index.
@@ -88,7 +88,7 @@ impl Saving {
         Some(Unsaved {
             writes,
             replicas: local_indices.map(replica).collect(),
-            past: replicas.past().map(|(id, number)| (id.clone(), number)).collect(),
+            retired: replicas.retired().map(|(id, number)| (id.clone(), number)).collect(),
             gone: store.context().gone().collect(),
             ahead: store.context().ahead().iter().map(part).collect(),
             removed: removed.map(|(hash, seen)| (hash, seen.iter().collect())).collect(),
@@ -131,8 +131,8 @@ pub(super) fn unsaved_len(store: &Store) -> usize {
 pub(super) fn restore_context(saved: Unsaved) -> CausalContext {
     let mut context = CausalContext::default();
     context.replicas = Replicas::restored(&saved.replicas);
-    for (id, number) in saved.past {
-        context.replicas.note_past(id, number);
+    for (id, number) in saved.retired {
+        context.replicas.note_retired(id, number);
     }
     let vector = |numbers| {
         let mut vector = Vector::default();

@@ -19,7 +19,7 @@ use super::entry::Dot;
 use super::interface::Outbox;
 use super::missing::Missing;
 use super::peers::Peers;
-use super::replicas::PAST_MAX;
+use super::replicas::RETIRED_MAX;
 use super::seen::{Ahead, Vector};
 use super::store::{Store, Writer};
 use super::sync_sender::OutgoingSyncs;
@@ -185,7 +185,7 @@ impl Receiver<'_> {
         }
 
         if let SyncReason::Operations(behind) = &sync.reason
-            && self.store.replicas().len() >= PAST_MAX
+            && self.store.replicas().len() >= RETIRED_MAX
         {
             // The sender remembers a limited number of retired replicas, so it may since have forgotten operations that
             // it had reported.

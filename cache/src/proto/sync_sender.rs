@@ -60,7 +60,7 @@ struct OutgoingSync {
     gone: OrdMap<usize, Vec<(Dot, Gone)>>,
     removed: OrdMap<usize, Vec<(u64, Arc<Vector>)>>,
     /// The retired replicas, and their last numbers.
-    past: Vec<(ReplicaId, u64)>,
+    retired: Vec<(ReplicaId, u64)>,
     /// The writes that were missing when the sync began and have been recovered since, by the hash of their key. The sync
     /// may already have passed them.
     found: OrdSet<(u64, Dot)>,
@@ -163,7 +163,7 @@ impl Sender<'_> {
         let more: MoreCopy = read_more(more)?;
         let mut has = Vector::default();
         for (id, number) in &ask.seen {
-            if !self.context.replicas.is_past(id, *number) {
+            if !self.context.replicas.is_retired(id, *number) {
                 has.raise(self.context.replicas.local_index(id)?, *number);
             }
         }
@@ -179,7 +179,12 @@ impl Sender<'_> {
             ahead: self.context.ahead().clone(),
             gone: by_part(self.context.gone(), |(_, gone)| gone.hash),
             removed: by_part(self.context.removed(), |(hash, _)| *hash),
-            past: self.context.replicas.past().map(|(id, number)| (id.clone(), number)).collect(),
+            retired: self
+                .context
+                .replicas
+                .retired()
+                .map(|(id, number)| (id.clone(), number))
+                .collect(),
             found: OrdSet::new(),
             list: None,
             parts: parts_at_once(more.keys),
@@ -237,7 +242,7 @@ impl Sender<'_> {
                 names.name(local_index);
                 seen.push(number);
             }
-            more.past.clone_from(&sync.past);
+            more.retired.clone_from(&sync.retired);
         }
         let unsure = self.context.missing.unsure();
         more.unsure = unsure.map(|(it, from, to)| (names.name(it), from, to)).collect();
@@ -275,8 +280,8 @@ impl Sender<'_> {
         }
         let ids = names.ids(&self.context.replicas);
         let is_partial = self.context.is_partial();
-        let past = Vec::new();
-        let head = Part { copy: sync.copy, ids, seen, from: sent, to, is_partial, past };
+        let retired = Vec::new();
+        let head = Part { copy: sync.copy, ids, seen, from: sent, to, is_partial, retired };
         let mut batch = Batch::default();
         batch.push(PART, Need::Required, &items.to_body(&(head, more)));
         (to, batch.into_bytes())

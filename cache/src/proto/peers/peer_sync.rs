@@ -99,7 +99,7 @@ impl PeerSync {
 
 impl Peer {
     /// Whether this replica has caught up: everything that the peer had when they met has arrived.
-    pub(super) fn has_arrived(&self, context: &CausalContext) -> bool {
+    pub(super) fn is_caught_up_with(&self, context: &CausalContext) -> bool {
         let Some(goal) = &self.sync.goal else { return false };
         let has = |(local_index, number): (u32, u64)| context.replicas.seen(local_index) >= number;
         let is_searching =
@@ -120,7 +120,7 @@ impl Peers {
         store: &mut Store,
     ) -> Option<()> {
         let retired = read_retired(from, more, store)?;
-        let are_retired_equal = more.past_digest == store.replicas().past_digest();
+        let are_retired_equal = more.retired_digest == store.replicas().retired_digest();
         let own_start = store.id().map_or(0, |me| me.start);
 
         let Peer { sync, seen, has_left, .. } = self.by_node.get_mut(from)?;
@@ -131,7 +131,7 @@ impl Peers {
             sync.is_retired_list_due |= !are_retired_equal;
         }
 
-        if more.is_all_past {
+        if more.has_all_retired {
             sync.on_retired_list(&retired);
         } else if are_retired_equal {
             sync.has_retired_list = true;
@@ -144,7 +144,7 @@ impl Peers {
     pub(in crate::proto) fn report_caught_up(&mut self, now: Duration, context: &CausalContext) {
         for peer in self.by_node.values_mut() {
             let is_reported = peer.sync.own_progress == CatchUp::CaughtUp;
-            if peer.is_known() && !is_reported && peer.has_arrived(context) {
+            if peer.is_known() && !is_reported && peer.is_caught_up_with(context) {
                 peer.schedule_have(now);
             }
         }
@@ -159,8 +159,8 @@ fn read_retired(
     store: &mut Store,
 ) -> Option<Vec<(u32, u64)>> {
     let mut retired = Vec::new();
-    for (id, number) in &more.past {
-        if more.is_all_past && store.replicas().lacks(id, *number) {
+    for (id, number) in &more.retired {
+        if more.has_all_retired && store.replicas().lacks(id, *number) {
             // That replica may have removed writes that are held here, which only a full sync reveals.
             let local_index = store.replicas_mut().local_index(id)?;
             let inflow = &mut store.replicas_mut().get_mut(local_index)?.inflow;
@@ -186,7 +186,7 @@ impl Peers {
     ) {
         let Some(peer) = self.by_node.get_mut(node) else { return };
         // A leaving replica must also wait for peers that lack some of its data.
-        let is_awaited = self.leaving.is_some() || !peer.has_arrived(context);
+        let is_awaited = self.leaving.is_some() || !peer.is_caught_up_with(context);
         peer.sync.wait_deadline = if is_awaited { Some(now + LOST_WAIT_MAX) } else { None };
     }
 
