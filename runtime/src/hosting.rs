@@ -10,3 +10,4 @@ pub(crate) mod handoff;
 pub(crate) mod kept_store;
 pub(crate) mod keyed_start;
 mod stand_in;
+pub(crate) mod succession;

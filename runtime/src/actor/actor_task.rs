@@ -12,8 +12,8 @@ use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace;
 use crate::error::SpawnError;
-use crate::hosting::backlog;
 use crate::hosting::handoff::Handoff;
+use crate::hosting::{backlog, succession};
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 
@@ -162,6 +162,11 @@ impl<A: Actor> ActorTask<A> {
                 let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
                 if cx.common.has_gate() {
                     gating::close(&cx.common).await;
+                }
+                if succession::may_have_remote_successor(self.exit_reporter.cell.core(), &cx.common)
+                    && let Some(flush) = succession::flush(&cx.common.node)
+                {
+                    flush.await;
                 }
                 terminated
             };

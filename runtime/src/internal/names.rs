@@ -20,6 +20,7 @@ use crate::{
 pub trait NodeForNames {
     fn set_registry(&self, registry: &'static dyn RegistryPort);
     fn note_group_member(&self, pid: &AnyPid);
+    fn note_name_claim(&self, pid: &AnyPid);
     fn note_replaced(&self, pid: &AnyPid, scope: &str, name: &str);
     fn note_spared(&self, pid: &AnyPid, scope: &str, name: &str);
     fn ends_for_good(&self, pid: &AnyPid) -> bool;

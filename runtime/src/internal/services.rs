@@ -15,6 +15,7 @@ pub use crate::diagnostics::log_limit::{LogLimit, LogLine, LogRate};
 pub use crate::diagnostics::problems::{Lasting, OpenCall, Problem};
 pub use crate::diagnostics::timings::{Sample, Timing};
 pub use crate::diagnostics::trace::CapturedTrace;
+pub use crate::hosting::succession::Flush;
 pub use crate::node::alarm::Alarm;
 pub use crate::node::followers::Follower;
 pub use crate::node::joining::DELAY_NOTICE_INTERVAL;
@@ -89,6 +90,7 @@ pub trait NodeForServices {
     fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String>;
     fn state_waiters(&self) -> &Waiters;
     fn hold_while(&self, needs: impl Fn(&NodeInstance) -> bool + Send + Sync + 'static);
+    fn flush_before_successors(&self, flush: Flush);
     fn on_phase(&self, phase: Phase, name: &'static str, step: fn(Node) -> BoxFuture<'static, ()>);
 }
 

@@ -4,6 +4,7 @@ mod lifecycle;
 mod renewals;
 mod replicas;
 mod sets;
+mod successors;
 mod versions;
 mod waking;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Core;
+use super::{Core, Milestone};
 use crate::drain::time_before_terminate;
 use crate::drain::unit::Drained;
 use crate::hosting::handoff::{Busy, Handoff};
@@ -19,6 +19,15 @@ impl Core {
 
     pub(crate) fn handoff(&self) -> Option<Arc<Handoff>> {
         self.lifecycle.lock().extras.handoff.clone()
+    }
+
+    pub(crate) fn note_name_claim(&self) {
+        self.milestones.record(Milestone::ClaimedName);
+    }
+
+    #[inline]
+    pub(crate) fn has_claimed_name(&self) -> bool {
+        self.milestones.has(Milestone::ClaimedName)
     }
 
     /// Keeps a keyed actor, or the keyed owner of this actor, from being passivated until the result is dropped.

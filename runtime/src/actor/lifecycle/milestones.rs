@@ -1,6 +1,6 @@
 //! The events in an actor's life that are recorded without its lock. They may happen in any order, and are never undone.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Milestone {
@@ -21,14 +21,16 @@ pub(crate) enum Milestone {
     StoppedByOwningRef = 1 << 6,
     /// A link is about to kill the actor, because a node shuts down or was lost.
     LinkedToDeparture = 1 << 7,
+    /// The actor has claimed a cluster name.
+    ClaimedName = 1 << 8,
 }
 
 #[derive(Default)]
-pub(crate) struct Milestones(AtomicU8);
+pub(crate) struct Milestones(AtomicU16);
 
 /// The milestones that an actor had reached at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct Reached(u8);
+pub(crate) struct Reached(u16);
 
 impl Milestones {
     #[inline]
@@ -39,13 +41,13 @@ impl Milestones {
     /// Records a milestone, and returns those that were reached before it.
     #[inline]
     pub(crate) fn record(&self, milestone: Milestone) -> Reached {
-        Reached(self.0.fetch_or(milestone as u8, Ordering::AcqRel))
+        Reached(self.0.fetch_or(milestone as u16, Ordering::AcqRel))
     }
 }
 
 impl Reached {
     #[inline]
     pub(crate) fn has(self, milestone: Milestone) -> bool {
-        self.0 & milestone as u8 != 0
+        self.0 & milestone as u16 != 0
     }
 }

@@ -1,0 +1,131 @@
+//! An actor's successor on another node reads what the actor has written to a cache.
+
+use starlings::caches::Confirm;
+use starlings::prelude::*;
+use starlings::{NodeBuilder, until};
+use starlings_fixtures::world::{fix_delay, mesh, simulate, simulate_races};
+use starlings_fixtures::{DEADLINE, ms, secs};
+use starlings_testing::World;
+use tokio::time::Instant;
+
+/// Counts its instances in the cache, and saves that number as late as it can.
+struct Generation(u32);
+
+#[actor(name = "generation")]
+impl Generation {
+    async fn init(login: Option<String>, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+        if let Some(name) = login {
+            cx.node().names().claim(&name, &cx.pid()).newest_wins().await?;
+        }
+        Ok(Self(cx.node().cache("c")?.get("generation")?.unwrap_or(0) + 1))
+    }
+
+    #[call]
+    fn number(&self) -> u32 {
+        self.0
+    }
+
+    #[cast]
+    fn finish(&self, cx: &mut Cx<Self>) {
+        cx.stop(ExitReason::Normal);
+    }
+
+    fn terminate(&mut self, _: &ExitReason, cx: &mut Cx<Self>) {
+        let cache = cx.node().cache("c").unwrap();
+        // The first write opens a batch, which the second must wait for.
+        cache.put("filler", &vec![0_u8; 300_000]).unwrap();
+        cache.put("generation", &self.0).unwrap();
+    }
+}
+
+async fn three_replicas(world: &World) -> [Node; 3] {
+    let declare = |builder: NodeBuilder| builder.cache("c").spawnable::<Generation>();
+    let nodes = mesh(world, ["a", "b", "c"], declare).await;
+    for node in &nodes {
+        node.cache("c").unwrap().confirm(Confirm::Nodes(3), DEADLINE).await.unwrap();
+    }
+    nodes
+}
+
+// promise: cache.successor
+#[test]
+fn a_singleton_that_moves_in_a_shutdown_leaves_its_writes_to_its_successor() {
+    simulate_races(async |world| {
+        let nodes = three_replicas(&world).await;
+        for node in &nodes {
+            let singleton = spec::<Generation>(None).cluster_name("generation");
+            Supervisor::one_for_one().child(singleton).start(node).await.unwrap();
+        }
+        let singleton = nodes[2].names().get::<Generation>("generation");
+        assert_eq!(singleton.number().await, Ok(1));
+
+        nodes[0].shutdown().await;
+        assert_eq!(singleton.number().await, Ok(2));
+    });
+}
+
+// promise: cache.successor
+#[test]
+fn a_login_on_another_node_reads_what_the_previous_connection_has_saved() {
+    simulate_races(async |world| {
+        let nodes = three_replicas(&world).await;
+        for (number, node) in (1..10).zip(nodes.iter().cycle()) {
+            let connection = node.spawn::<Generation>(Some("ann".to_owned())).await.unwrap();
+            assert_eq!(connection.number().await, Ok(number));
+
+            let is_known =
+                |node: &Node| node.names().whereis("ann").as_ref() == Some(connection.any());
+            until(DEADLINE, async || nodes.iter().all(is_known)).await.unwrap();
+        }
+    });
+}
+
+// promise: cache.successor
+#[test]
+fn an_actor_that_is_started_on_demand_reads_what_the_previous_one_has_saved() {
+    simulate_races(async |world| {
+        let [a, b, _] = &three_replicas(&world).await;
+        for (number, [node, next]) in (1..10).zip([[a, b], [b, a]].into_iter().cycle()) {
+            let spawn = node.spawn::<Generation>(None);
+            let session = node.names().find_or_start("ann", spawn).await.unwrap();
+            assert_eq!(session.number().await, Ok(number));
+
+            let exit = next.monitor(session.any());
+            session.finish().unwrap();
+            exit.await;
+        }
+    });
+}
+
+// promise: cache.successor
+#[test]
+fn the_writes_of_a_remote_child_arrive_before_its_exit() {
+    simulate_races(async |world| {
+        let [a, b, _c] = three_replicas(&world).await;
+        let on_b = Placement::FirstOf(vec![b.name().clone()]);
+        let tree = Supervisor::one_for_one().child(spec_on::<Generation>(on_b, None).id("child"));
+        let tree = tree.start(&a).await.unwrap();
+        a.stop_within(&tree, ExitReason::Shutdown, DEADLINE).await;
+        assert_eq!(a.cache("c").unwrap().get("generation"), Ok(Some(1)));
+    });
+}
+
+/// Sequence: a third replica is frozen, and named actors exit one after another.
+#[test]
+fn only_the_first_exit_waits_for_a_frozen_replica() {
+    simulate(async |world| {
+        let [a, b, c] = three_replicas(&world).await;
+        fix_delay(&world, ms(1));
+        world.pause(&c);
+
+        let begun = Instant::now();
+        for (name, number) in ('a'..='j').zip(1..) {
+            let actor = a.spawn::<Generation>(Some(name.to_string())).await.unwrap();
+            let exit = a.monitor(actor.any());
+            actor.finish().unwrap();
+            exit.await;
+            assert_eq!(b.cache("c").unwrap().get("generation"), Ok(Some(number)));
+        }
+        assert!(begun.elapsed() < secs(1), "{:?}", begun.elapsed());
+    });
+}
