@@ -8,6 +8,9 @@
 //! The timeout of a start is renewed if the actor's node has said so within that timeout. This applies to all starts on the
 //! node, because an `init` may be waiting for a child or a task that waits for the data. The notices end when the data stops
 //! arriving, or the node stops answering, and the timeouts then expire as usual.
+//!
+//! An `init` may also be waiting for a child on such a node. So a notice from a node on which this one has a pending spawn renews
+//! the timeouts here too. It is not passed on, or two nodes with hung starts would renew each other's timeouts for ever.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -15,6 +18,7 @@ use std::time::Duration;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
+use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
 /// The time between two notices. Most waits are over before the first, and the timeouts of starts are much longer.
@@ -40,7 +44,7 @@ impl Node {
     /// Renews the timeouts of the starts on this node. A wait for the data of peers calls this at each [`DELAY_NOTICE_INTERVAL`].
     pub(crate) fn delay_starts(&self) {
         // Many waits share one notice.
-        if self.has_delayed_starts(DELAY_NOTICE_INTERVAL / 2) {
+        if self.own_peer().lifecycle.has_delayed_starts(DELAY_NOTICE_INTERVAL / 2) {
             return;
         }
 
@@ -52,9 +56,17 @@ impl Node {
         }
     }
 
-    /// Whether this node has delayed its starts within the last `time`.
+    pub(crate) fn on_starts_delayed(&self, peer: &Peer) {
+        peer.lifecycle.note_delayed_starts();
+        if peer.has_pending_spawn() {
+            self.own_peer().lifecycle.note_held_up();
+        }
+    }
+
+    /// Whether this node's starts have been delayed within the last `time`.
     pub(crate) fn has_delayed_starts(&self, time: Duration) -> bool {
-        self.own_peer().lifecycle.has_delayed_starts(time)
+        let lifecycle = &self.own_peer().lifecycle;
+        lifecycle.has_delayed_starts(time) || lifecycle.was_held_up(time)
     }
 
     /// Like [`Node::has_delayed_starts`], for this node or a connected one.

@@ -40,6 +40,10 @@ pub(crate) trait ReplySlot: Send {
         self.fill(source, Err(failed.error))
     }
 
+    fn is_spawn(&self) -> bool {
+        false
+    }
+
     /// Receives the outcome of a spawn. A slot for any other kind of request treats this as a malformed answer.
     fn spawned(
         self: Box<Self>,
@@ -113,6 +117,11 @@ impl Peer {
     /// The number of requests that await an answer from this peer.
     pub(crate) fn awaited(&self) -> usize {
         self.slots.lock().len()
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the order does not change the answer")]
+    pub(crate) fn has_pending_spawn(&self) -> bool {
+        self.slots.lock().values().any(|slot| slot.is_spawn())
     }
 
     /// Fails all pending requests, because no answer can arrive any more.

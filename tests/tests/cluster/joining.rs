@@ -129,6 +129,31 @@ fn an_init_that_opens_a_cache_beside_a_frozen_replica_does_not_time_out() {
     });
 }
 
+/// Starts a [`Till`] on another node in its own `init`.
+struct Chain;
+
+#[actor]
+impl Chain {
+    async fn init(on: NodeId, cx: &mut Cx<Self>) -> Result<Self> {
+        cx.node().on(&on).spawn::<Till>("settings".into()).await?;
+        Ok(Self)
+    }
+}
+
+#[test]
+fn an_init_that_waits_for_a_delayed_spawn_on_another_node_does_not_time_out() {
+    World::seeds(2).run(async |world| {
+        let [a, b, c] = world.start(["a", "b", "c"], plain).await?;
+        set_discount(&b).await?;
+        world.pause(&b);
+
+        let began = Instant::now();
+        a.spawn::<Chain>(c.name().clone()).await?;
+        assert!(began.elapsed() > secs(6), "the test must outlast the timeout of a spawn");
+        Ok(())
+    });
+}
+
 #[test]
 fn a_remote_spawn_waits_for_the_first_data_but_not_for_a_cache_that_was_opened_later() {
     World::seeds(3).run(async |world| {
