@@ -15,7 +15,7 @@ pub enum Changes {
     /// None.
     #[default]
     None,
-    /// Only those of its timers, its events, and the messages from itself and its tasks.
+    /// Only those of its timers, its events, and the messages from itself and its tasks. Taking a handed-on value counts as one.
     Own,
     /// One for a cast or a call from someone else.
     Requested,

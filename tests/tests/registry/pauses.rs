@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use starlings::NodeBuilder;
+use starlings::actors::HandOnError;
 use starlings::prelude::*;
+use starlings_fixtures::world::mesh;
 use starlings_fixtures::{Fallible, simulate};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
@@ -137,6 +139,54 @@ fn of_two_changed_instances_the_paused_one_loses_then_the_smaller_side_and_then_
     expect_winner(2, Absence::Pause, [7, 5], false);
     expect_winner(3, Absence::Partition, [7, 5], false);
     expect_winner(2, Absence::Partition, [7, 5], true);
+}
+
+struct Heir(u32);
+
+#[actor(name = "pauses.heir")]
+impl Heir {
+    fn init(cx: &mut Cx<Self>) -> Result<Self, HandOnError> {
+        Ok(Self(cx.handed_on_or_default()?))
+    }
+
+    #[call]
+    fn add(&mut self, points: u32) {
+        self.0 += points;
+    }
+
+    #[call]
+    fn sum(&self) -> u32 {
+        self.0
+    }
+
+    fn terminate(&mut self, _: &ExitReason, cx: &mut Cx<Self>) {
+        let _ = cx.hand_on(&self.0);
+    }
+}
+
+/// Sequence: a deployment moves the state. It is then only read, while a standby that is cut off handles one write.
+// promise: name.winner
+#[test]
+fn an_original_that_has_inherited_its_state_counts_as_changed() {
+    simulate(async |world| {
+        let heir = |node: &Node| node.names().get::<Heir>("heir");
+        let mut nodes = mesh(&world, ["a", "b", "c", "d"], |builder| builder).await.to_vec();
+        for node in &nodes {
+            let child = spec::<Heir>(()).cluster_name("heir");
+            Supervisor::one_for_one().child(child).start(node).await.unwrap();
+            sleep(SECOND).await;
+        }
+        heir(&nodes[0]).add(1000).await.unwrap();
+        nodes.remove(0).shutdown().await;
+        sleep(60 * SECOND).await;
+
+        let owner = heir(&nodes[0]).pid().await.unwrap();
+        nodes.sort_by_key(|node| node.name() == owner.any().node());
+        Absence::Partition.begin(&world, &nodes).await;
+        heir(&nodes[0]).add(1).await.unwrap();
+        Absence::Partition.end(&world, &nodes).await;
+        assert_eq!(heir(&nodes[0]).sum().await, Ok(1000));
+    });
 }
 
 // promise: name.winner

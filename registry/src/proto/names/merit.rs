@@ -1,8 +1,9 @@
 //! The merit of a claim, which lets an actor that has changed beat one that has not.
 //!
 //! The *original* is the oldest claim, and the others are its *successors*. An original has changed once any handler with
-//! `&mut self` has run. For a successor, only a cast or a call from someone else counts, because its timers and events merely
-//! repeat what the original does too. Age tells them apart because no node need remember the fault: it may have restarted since.
+//! `&mut self` has run, or if it has inherited state. For a successor, only a cast or a call from someone else counts, because its
+//! timers and events merely repeat what the original does too. Age tells them apart because no node need remember the fault: it may
+//! have restarted since.
 //!
 //! A claim begins with the lowest merit, so a cluster without faults never publishes one. A node appraises all its claims before
 //! it sends them to a peer that it had lost, and a single claim whenever that has a rival.
