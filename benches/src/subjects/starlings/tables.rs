@@ -27,17 +27,9 @@ pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
         true => files::configure(
             name,
-            with_encoding(builder).tables(TablesConfig::voters(VOTERS).in_memory()),
+            builder.tables(TablesConfig::voters(VOTERS).in_memory()),
         ),
         false => builder,
-    }
-}
-
-/// Stores rows with their field names if `STARLINGS_BENCH_NAMED_VALUES` is set. Child processes inherit the variable.
-fn with_encoding(builder: NodeBuilder) -> NodeBuilder {
-    match std::env::var_os("STARLINGS_BENCH_NAMED_VALUES") {
-        Some(_) => builder,
-        None => builder.positional_values(),
     }
 }
 
@@ -57,7 +49,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
 }
 
 async fn alone(bench: Bench, count: u64) -> child::Result<f64> {
-    let node = with_encoding(Node::builder("bench@localhost"))
+    let node = Node::builder("bench@localhost")
         .tables(TablesConfig::alone().in_memory())
         .start()
         .await?;
