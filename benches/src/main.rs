@@ -2,14 +2,12 @@
 //!
 //! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table,
 //! `jobs` and `jobs-with-open-transaction` compare job queues,
+//! `feature-costs` compares single features with their baselines,
 //! `databases` measures the stores in Postgres and Redis, and `topics` measures topics and presence.
 //! `measure`, `serve`, `active-states` and `topics-process` are for the processes that the program starts.
 //!
-//! `STARLINGS_OBSERVED=1` runs the local and remote workloads with an observer whose page is open, and
-//! `STARLINGS_BENCH_NAMED_VALUES=1` stores rows with `named_values`. To count instructions or to profile, run `measure
-//! WORKLOAD starlings COUNT` under `valgrind --tool=callgrind` or `perf record`.
-//!
-//! The rows are mostly `Bytes`, which have no field names, so rows that are structs cost more with `named_values`.
+//! `STARLINGS_OBSERVED=1` runs the local and remote workloads with an observer whose page is open. To count instructions
+//! or to profile, run `measure WORKLOAD starlings COUNT` under `valgrind --tool=callgrind` or `perf record`.
 
 mod child;
 mod cost;
@@ -29,11 +27,12 @@ mod workload;
 use std::process::ExitCode;
 
 use harness::{Harness, Plan};
-use subjects::{Subject, large_tables};
+use subjects::{Subject, feature_costs, large_tables};
 use workload::{WORKLOADS, Workload};
 
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
        starlings-benches large-tables [--rows COUNT]
+       starlings-benches feature-costs [OPERATION [feature|baseline SIZE]]
        starlings-benches jobs [PART_OF_A_SUBJECT|..]
        starlings-benches jobs-with-open-transaction
        starlings-benches databases
@@ -57,6 +56,11 @@ fn main() -> ExitCode {
         ["topics"] => topics::run(None).map(|()| true),
         ["topics", name] => topics::run(Some(name)).map(|()| true),
         ["topics-process", ref role @ ..] => topics::run_process(role).map(|()| true),
+        ["feature-costs"] => feature_costs::run(None).map(|()| true),
+        ["feature-costs", name] => feature_costs::run(Some(name)).map(|()| true),
+        ["feature-costs", name, variant, size] => {
+            feature_costs::run_process(name, variant, size).map(|()| true)
+        }
         ["large-tables"] => large_tables::run(large_tables::ROWS_DEFAULT).map(|()| true),
         ["large-tables", "--rows", count] => run_large_tables(count).map(|()| true),
         _ => Options::parse(&args).and_then(|options| run(&options)),

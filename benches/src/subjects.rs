@@ -11,7 +11,7 @@ mod tokio;
 
 use ::starlings::nodes::Encryption;
 
-pub use self::starlings::{large_tables, queues};
+pub use self::starlings::{feature_costs, large_tables, queues};
 use crate::child::Result;
 use crate::cost::cpu_nanos;
 use crate::erlang_nodes::Distribution;

@@ -2,6 +2,7 @@
 
 pub mod cache;
 pub mod durable;
+pub mod feature_costs;
 mod files;
 mod handoff;
 pub mod hosted;
