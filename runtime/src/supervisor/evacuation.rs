@@ -20,7 +20,7 @@ use crate::call::CALL_TIMEOUT_DEFAULT;
 use crate::identity::NodeId;
 use crate::node::Node;
 use crate::proto::places::Occasion;
-use crate::proto::retry::RECHECK_INTERVAL;
+use crate::proto::retry::{RECHECK_INTERVAL, RetryPolicy};
 use crate::proto::supervision::{ChildKey, ChildStatus, Input, Restart};
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -170,6 +170,7 @@ async fn move_children_off(node: Node, host: Arc<Peer>) {
     let began = Instant::now();
     let mut progressed_at = began;
     let mut branches = Branch::all_with_placements(&node);
+    let mut pauses = RetryPolicy::new(RetryPolicy::TRANSIENT.first, RECHECK_INTERVAL).pauses();
     while host.lifecycle.evacuation().is_evacuated() && began.elapsed() < MOVES_WAIT_MAX {
         let mut asked = Vec::new();
         for branch in std::mem::take(&mut branches) {
@@ -194,7 +195,7 @@ async fn move_children_off(node: Node, host: Arc<Peer>) {
         if branches.is_empty() || progressed_at.elapsed() >= PLACE_WAIT {
             return;
         }
-        sleep(RECHECK_INTERVAL).await;
+        sleep(pauses.next_pause()).await;
     }
 }
 
