@@ -14,8 +14,8 @@ impl Cache {
     /// Returns the value of a key from the local replica.
     ///
     /// Read a value as the type that it was written with. An integer type of another size also works if it has the same
-    /// signedness. A struct's fields are matched by name, so give a renamed field a `#[serde(alias)]`: without it, an `Option`
-    /// is read as `None`, and any other field fails.
+    /// signedness. By default, a struct's fields are matched by name, so give a renamed field a `#[serde(alias)]`. Without it,
+    /// the field counts as missing: an `Option` is read as `None`, and a field without a default fails.
     ///
     /// # Errors
     /// `BadValue` if the stored value is not a `T`.

@@ -32,7 +32,7 @@ impl Generation {
 
     fn terminate(&mut self, _: &ExitReason, cx: &mut Cx<Self>) {
         let cache = cx.node().cache("c").unwrap();
-        // The first write opens a batch, which the second must wait for.
+        // The number is replicated behind a large write, so that the exit could overtake it.
         cache.put("filler", &vec![0_u8; 300_000]).unwrap();
         cache.put("generation", &self.0).unwrap();
     }

@@ -99,7 +99,7 @@ impl PeerSync {
 
 impl Peer {
     /// Whether this replica has caught up: everything that the peer had when they met has arrived.
-    pub(super) fn is_caught_up_with(&self, context: &CausalContext) -> bool {
+    pub(super) fn has_delivered_initial_data(&self, context: &CausalContext) -> bool {
         let Some(goal) = &self.sync.goal else { return false };
         let has = |(local_index, number): (u32, u64)| context.replicas.seen(local_index) >= number;
         let is_searching =
@@ -144,7 +144,7 @@ impl Peers {
     pub(in crate::proto) fn report_caught_up(&mut self, now: Duration, context: &CausalContext) {
         for peer in self.by_node.values_mut() {
             let is_reported = peer.sync.own_progress == CatchUp::CaughtUp;
-            if peer.is_known() && !is_reported && peer.is_caught_up_with(context) {
+            if peer.is_known() && !is_reported && peer.has_delivered_initial_data(context) {
                 peer.schedule_have(now);
             }
         }
@@ -186,7 +186,7 @@ impl Peers {
     ) {
         let Some(peer) = self.by_node.get_mut(node) else { return };
         // A leaving replica must also wait for peers that lack some of its data.
-        let is_awaited = self.leaving.is_some() || !peer.is_caught_up_with(context);
+        let is_awaited = self.leaving.is_some() || !peer.has_delivered_initial_data(context);
         peer.sync.wait_deadline = if is_awaited { Some(now + LOST_WAIT_MAX) } else { None };
     }
 
