@@ -49,6 +49,9 @@ pub(crate) trait SupervisorPort: Sync {
     /// Whether a supervisor of owned children has any, whether or not they are running.
     fn has_children(&self, node: &Node, supervisor: &AnyPid) -> bool;
 
+    /// Whether other children of a local supervisor restart together with its singleton of this name.
+    fn has_dependants(&self, node: &Node, supervisor: &AnyPid, singleton: &str) -> bool;
+
     /// Takes one of this node's places for a type that has a limit. Returns `None` if there is none for this spawn.
     fn take_place(
         &self,

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::addresses::Addresses;
 use super::reports::Reports;
+use super::restart_group::RestartGroup;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
@@ -28,6 +29,7 @@ pub(super) struct Branch {
     pub(super) shutdown_times: Mutex<OrdMap<ChildKey, Duration>>,
     /// When such a supervisor next restarts a child, unless it is starting one.
     pub(super) backoff_end: Mutex<Option<Instant>>,
+    pub(super) restart_group: Mutex<RestartGroup>,
     above: Option<Above>,
     /// The reservations of exited supervisors below, until this supervisor takes them over.
     left: Mutex<Vec<Left>>,
@@ -71,6 +73,7 @@ impl Branch {
             addresses: Addresses::default(),
             shutdown_times: Mutex::default(),
             backoff_end: Mutex::default(),
+            restart_group: Mutex::default(),
             left: Mutex::default(),
             leaving: Mutex::default(),
             is_stopping: AtomicBool::new(false),

@@ -42,6 +42,11 @@ impl SupervisorPort for Supervisors {
         Branch::of(node, supervisor).is_some_and(|branch| branch.has_children())
     }
 
+    fn has_dependants(&self, node: &Node, supervisor: &AnyPid, singleton: &str) -> bool {
+        Branch::of(node, supervisor)
+            .is_some_and(|branch| branch.restart_group.lock().has_dependants(singleton))
+    }
+
     fn take_place(
         &self,
         node: &Node,

@@ -28,6 +28,7 @@ mod puppet;
 mod random_trees;
 mod replaced;
 mod reports;
+mod restart_groups;
 mod singletons;
 mod standby;
 mod starts;

@@ -31,6 +31,7 @@ impl Supervisor {
 
         if let Some(mut record) = self.records.remove(&key) {
             self.remove_from_unit(key, &record.spec, cx);
+            self.publish_restart_group();
             self.cancel_reservations(key, &mut record);
             record.discard(cx.pid().any());
             if self.records.is_empty() {
