@@ -1,21 +1,56 @@
-//! Lets this node's writes reach the other replicas before an exiting actor makes way for its successor.
+//! Lets an actor's writes reach the other replicas before its exit makes way for its successor.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use starlings_runtime::internal::services::{Writes, current_writer};
 use starlings_runtime::{BoxFuture, Node};
 use tokio::time::Instant;
 
 use super::{Cache, Confirm, open};
+use crate::proto::state::State;
 
 /// How long an exit waits. It is half of the time for which `find_or_start` lets an actor wait for an exiting owner. On a
 /// slower link, the writes still have that much of a lead over the news of the exit.
 const FLUSH_WAIT_MAX: Duration = Duration::from_millis(250);
 
-/// Returns the wait for the program's caches, or `None` if the connected replicas have all of this node's writes.
-pub(super) fn flush(node: &Node) -> Option<BoxFuture<'static, ()>> {
+/// The number of slots for the latest writes of actors. They take 2 KiB for each cache.
+const WRITER_SLOTS: usize = 256;
+
+/// What the exits of actors need to know about the writes to one cache.
+#[derive(Debug)]
+pub(super) struct WritesOfActors {
+    /// The number of the latest write of each actor, by its serial. Actors share slots, so that nothing must be removed. At
+    /// worst, an exit waits for the write of another actor.
+    latest: [AtomicU64; WRITER_SLOTS],
+    /// The number of the latest write for which an exit has waited in vain, or 0.
+    overdue: AtomicU64,
+}
+
+impl WritesOfActors {
+    pub(super) const fn new() -> Self {
+        Self { latest: [const { AtomicU64::new(0) }; WRITER_SLOTS], overdue: AtomicU64::new(0) }
+    }
+
+    /// Records that the running actor, if there is one, may have made the latest write.
+    pub(super) fn note(&self, state: &State) {
+        let writer = current_writer();
+        if writer != 0 {
+            self.slot(writer).store(state.number(), Relaxed);
+        }
+    }
+
+    #[expect(clippy::indexing_slicing, reason = "the remainder is below the length")]
+    const fn slot(&self, serial: u64) -> &AtomicU64 {
+        &self.latest[(serial % WRITER_SLOTS as u64) as usize]
+    }
+}
+
+/// Returns the wait for the program's caches, or `None` if the connected replicas have these writes.
+pub(super) fn flush(node: &Node, writes: Writes) -> Option<BoxFuture<'static, ()>> {
     let caches = open::of_program(node).into_iter();
-    let flushes: Vec<_> = caches.filter_map(Flush::of).collect();
+    let flushes: Vec<_> = caches.filter_map(|cache| Flush::of(cache, writes)).collect();
     if flushes.is_empty() {
         return None;
     }
@@ -36,15 +71,19 @@ struct Flush {
 }
 
 impl Flush {
-    fn of(cache: Cache) -> Option<Self> {
-        let overdue = cache.driver.effects().overdue_write.load(Ordering::Relaxed);
+    fn of(cache: Cache, writes: Writes) -> Option<Self> {
+        let of_actors = &cache.driver.effects().awaited_at_exits;
+        let overdue = of_actors.overdue.load(Relaxed);
         let (by, written) = cache.driver.read(|state| {
             // A supervisor stops its children in turn, so only the first exit may wait for a replica that is frozen.
             let tally = Confirm::Connected.tally(state, overdue);
             let is_stalled = overdue > 0 && !tally.is_enough();
             let by = if is_stalled { Confirm::Nodes(tally.has) } else { Confirm::Connected };
 
-            let written = state.number();
+            let written = match writes {
+                Writes::OfActor(serial) => of_actors.slot(serial).load(Relaxed),
+                Writes::OfNode => state.number(),
+            };
             (written > 0 && !by.tally(state, written).is_enough()).then_some((by, written))
         })?;
         Some(Self { cache, by, written })
@@ -53,7 +92,7 @@ impl Flush {
     async fn wait_until(self, deadline: Instant) {
         let within = deadline.saturating_duration_since(Instant::now());
         if self.cache.confirm(self.by, within).await.is_err() {
-            self.cache.driver.effects().overdue_write.fetch_max(self.written, Ordering::Relaxed);
+            self.cache.driver.effects().awaited_at_exits.overdue.fetch_max(self.written, Relaxed);
         }
     }
 }

@@ -12,8 +12,9 @@ use crate::actor::start_and_exit::{ExitReporter, FailedStart};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace;
 use crate::error::SpawnError;
+use crate::hosting::backlog;
 use crate::hosting::handoff::Handoff;
-use crate::hosting::{backlog, succession};
+use crate::hosting::succession::Writes;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 
@@ -163,21 +164,17 @@ impl<A: Actor> ActorTask<A> {
                 if cx.common.has_gate() {
                     gating::close(&cx.common).await;
                 }
-                if succession::may_have_remote_successor(self.exit_reporter.cell.core(), &cx.common)
-                    && let Some(flush) = succession::flush(&cx.common.node)
-                {
-                    flush.await;
-                }
                 terminated
             };
             if let Err(panic) = finishing.await {
                 reason = panic;
             }
 
+            let writes = Writes::awaited_by(self.exit_reporter.cell.core(), &cx.common, &reason);
             if let Err(panic) = self.drop_state() {
                 reason = panic;
             }
-            self.exit_reporter.end(reason);
+            self.exit_reporter.end(reason, writes);
         }
     }
 

@@ -66,7 +66,7 @@ pub(crate) enum Stage {
     Running,
     /// The exit reason is fixed, but the actor's code or its tasks may still run.
     Decided,
-    /// The actor's code and tasks have ended, and it waits for its children.
+    /// The actor's code and tasks have ended, and it waits for its children or its cache writes.
     Lingering,
     /// New bonds and names are refused.
     Exited,

@@ -12,6 +12,7 @@ use crate::actor::cell::{ActorCell, AnyCell};
 use crate::actor::lifecycle::{ExitTiming, StartWait};
 use crate::diagnostics::deadlocks;
 use crate::error::SpawnError;
+use crate::hosting::succession::Writes;
 use crate::node::Node;
 use crate::node::timers::Timed;
 use crate::pid::AnyPid;
@@ -159,24 +160,29 @@ impl ExitReporter {
             reason = spawn_reply.exit_reason(&error).unwrap_or(reason);
         }
 
-        self.report_once(reason, Some(error));
+        self.report_once(reason, Some(error), None);
         later
     }
 
-    /// Reports the exit of an actor that has started.
-    pub(crate) fn end(&mut self, reason: ExitReason) {
+    /// Reports the exit of an actor that has started, once the other nodes have these cache writes.
+    pub(crate) fn end(&mut self, reason: ExitReason, writes: Option<Writes>) {
         // As in `report_once`, the permit is released before anybody can see the exit.
         drop(std::mem::take(&mut self.permit));
         if matches!(reason, ExitReason::Normal) && self.node.tear_down_if_plain(&*self.cell) {
             self.is_reported = true;
             self.node.counters().note_exited();
         } else {
-            self.report_once(reason, None);
+            self.report_once(reason, None, writes);
         }
     }
 
     /// Reports the exit once, and only after the actor's tasks, and the children that exit with it, have stopped.
-    fn report_once(&mut self, reason: ExitReason, error: Option<SpawnError>) {
+    fn report_once(
+        &mut self,
+        reason: ExitReason,
+        error: Option<SpawnError>,
+        writes: Option<Writes>,
+    ) {
         if self.is_reported {
             return;
         }
@@ -185,7 +191,8 @@ impl ExitReporter {
         // Release the permit first, so that a peer which has seen the exit can spawn another actor.
         drop(std::mem::take(&mut self.permit));
         let spawner = self.spawn_reply.take().map(|reply| Spawner { reply, error });
-        if self.cell.core().begin_exit(&reason) == ExitTiming::Now {
+        let has_writes = writes.is_some_and(|writes| writes.flush(&self.node).is_some());
+        if self.cell.core().begin_exit(&reason, has_writes) == ExitTiming::Now {
             return report(&self.node, &*self.cell, reason, spawner);
         }
 
@@ -197,6 +204,10 @@ impl ExitReporter {
                 stopped.recv().await;
             }
             notifier.node.linger(&*notifier.cell).await;
+            // This is asked again, because the tasks and the children may have written since.
+            if let Some(flush) = writes.and_then(|writes| writes.flush(&notifier.node)) {
+                flush.await;
+            }
             drop(notifier);
         });
     }
@@ -227,7 +238,7 @@ impl Drop for ExitReporter {
     #[inline]
     fn drop(&mut self) {
         if !self.is_reported {
-            self.report_once(ExitReason::Killed, None);
+            self.report_once(ExitReason::Killed, None, None);
         }
     }
 }

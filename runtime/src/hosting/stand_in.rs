@@ -45,7 +45,7 @@ impl Node {
         let cx = Cx::new(self.clone(), Arc::clone(&cell), None);
         let task = self.run(async move {
             let Err(reason) = pass_on(cx, receive).await;
-            exit_reporter.end(reason);
+            exit_reporter.end(reason, None);
         });
         cell.core().set_kill_switch(KillSwitch::Task(task.abort_handle()));
         Pid::local(cell)

@@ -1,19 +1,41 @@
-//! Delays the exit of an actor whose successor may start on another node, until its node's cache writes have arrived there.
+//! Delays the exit of an actor whose successor may start on another node, until its cache writes have arrived there.
 //!
 //! The exit is what lets a successor start: it frees a name or a key, or tells a supervisor. Caches replicate in batches, so
 //! without the delay, the successor's `init` could read entries that are older than those which its predecessor has written.
+//!
+//! The delay is the last part of the exit: the actor and its tasks are gone, and its reason is decided. An actor waits only
+//! for its own writes, or else a busy cache would add a round trip to each exit on the node. An actor that is moving waits for
+//! those of the whole node, because it may have left its writes to another actor, and moves do not wait for each other.
 
 use crate::actor::context::Common;
 use crate::actor::lifecycle::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::reason::ExitReason;
 use crate::scheduling::BoxFuture;
+use crate::scheduling::running::PRINCIPAL;
 
-/// Returns a bounded wait for the replication of the node's writes, or `None` if the peers have them all.
-pub type Flush = fn(&Node) -> Option<BoxFuture<'static, ()>>;
+/// The writes that an exit waits for.
+#[derive(Debug, Clone, Copy)]
+pub enum Writes {
+    /// Those of the actor with this serial, and of its tasks.
+    OfActor(u64),
+    /// Those of the whole node.
+    OfNode,
+}
+
+/// Returns a bounded wait for the replication of these writes, or `None` if the peers have them all.
+pub type Flush = fn(&Node, Writes) -> Option<BoxFuture<'static, ()>>;
 
 /// The extension of a node whose program has opened a cache.
 struct Installed(Flush);
+
+/// Returns the serial of the actor whose code or task this thread is running, or 0 if there is none.
+#[inline]
+#[must_use]
+pub fn current_writer() -> u64 {
+    PRINCIPAL.get()
+}
 
 impl Node {
     /// Sets what actors wait for before they make way for a successor. Only the first call has an effect.
@@ -29,16 +51,23 @@ impl Node {
     }
 }
 
-/// Whether the actor is a singleton or a keyed actor, has claimed a cluster name, or has its parent on another node.
-#[inline]
-pub(crate) fn may_have_remote_successor(core: &Core, common: &Common) -> bool {
-    common.handoff().is_some()
-        || core.has_claimed_name()
-        || core.parent().is_some_and(|parent| !parent.is_local())
-}
+impl Writes {
+    /// Returns `None` unless the actor is a singleton or a keyed actor, has claimed a cluster name, or has its parent on
+    /// another node.
+    pub(crate) fn awaited_by(core: &Core, common: &Common, reason: &ExitReason) -> Option<Self> {
+        let own = Self::OfActor(core.pid().serial());
+        if let Some(handoff) = common.handoff() {
+            let is_moving = handoff.is_asked_to_exit() && !core.is_passivated(reason);
+            return Some(if is_moving { Self::OfNode } else { own });
+        }
 
-/// Returns what the exit of such an actor must wait for.
-#[cold]
-pub(crate) fn flush(node: &Node) -> Option<BoxFuture<'static, ()>> {
-    node.find_extension::<Installed>().and_then(|installed| installed.0(node))
+        let has_remote_parent = core.parent().is_some_and(|parent| !parent.is_local());
+        (core.has_claimed_name() || has_remote_parent).then_some(own)
+    }
+
+    /// Returns what the exit must wait for.
+    #[cold]
+    pub(crate) fn flush(self, node: &Node) -> Option<BoxFuture<'static, ()>> {
+        node.find_extension::<Installed>().and_then(|installed| installed.0(node, self))
+    }
 }

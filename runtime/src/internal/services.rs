@@ -15,7 +15,7 @@ pub use crate::diagnostics::log_limit::{LogLimit, LogLine, LogRate};
 pub use crate::diagnostics::problems::{Lasting, OpenCall, Problem};
 pub use crate::diagnostics::timings::{Sample, Timing};
 pub use crate::diagnostics::trace::CapturedTrace;
-pub use crate::hosting::succession::Flush;
+pub use crate::hosting::succession::{Flush, Writes, current_writer};
 pub use crate::node::alarm::Alarm;
 pub use crate::node::followers::Follower;
 pub use crate::node::joining::DELAY_NOTICE_INTERVAL;

@@ -4,9 +4,9 @@ use starlings::caches::Confirm;
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_fixtures::world::{fix_delay, mesh, simulate, simulate_races};
-use starlings_fixtures::{DEADLINE, ms, secs};
+use starlings_fixtures::{DEADLINE, Idle, ms, secs};
 use starlings_testing::World;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// Counts its instances in the cache, and saves that number as late as it can.
 struct Generation(u32);
@@ -127,5 +127,57 @@ fn only_the_first_exit_waits_for_a_frozen_replica() {
             assert_eq!(b.cache("c").unwrap().get("generation"), Ok(Some(number)));
         }
         assert!(begun.elapsed() < secs(1), "{:?}", begun.elapsed());
+    });
+}
+
+/// Keeps an entry in the cache from a task, and removes it when it stops. It then stops its linked helper.
+struct Presence {
+    helper: Pid<Idle>,
+}
+
+#[actor]
+impl Presence {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self> {
+        let cache = cx.node().cache("c")?;
+        cx.task(async move {
+            while cache.put("online", &true).is_ok() {
+                sleep(ms(5)).await;
+            }
+        });
+        Ok(Self { helper: cx.spawn::<Idle>(()).linked().await? })
+    }
+
+    fn terminate(&mut self, _: &ExitReason, cx: &mut Cx<Self>) {
+        cx.node().cache("c").unwrap().remove("online");
+        cx.node().stop(&self.helper, ExitReason::Shutdown);
+    }
+}
+
+#[test]
+fn while_an_exit_waits_its_tasks_do_not_run_and_no_signal_changes_its_reason() {
+    simulate(async |world| {
+        let [a, b, _c] = three_replicas(&world).await;
+        fix_delay(&world, ms(35));
+        let presence = a.spawn::<Presence>(()).cluster_name("ann").await.unwrap();
+        sleep(secs(1)).await;
+
+        // The time ends during the wait, so the actor is also killed.
+        assert_eq!(a.stop_within(&presence, ExitReason::Normal, ms(10)).await, ExitReason::Normal);
+        sleep(secs(1)).await;
+        assert!(!b.cache("c").unwrap().contains("online"));
+    });
+}
+
+#[test]
+fn an_exit_does_not_wait_for_the_writes_of_others() {
+    simulate(async |world| {
+        let [a, _b, _c] = three_replicas(&world).await;
+        fix_delay(&world, ms(35));
+        let _writer = a.spawn::<Presence>(()).await.unwrap();
+        let named = a.spawn::<Idle>(()).cluster_name("ann").await.unwrap();
+
+        let begun = Instant::now();
+        a.stop_within(&named, ExitReason::Normal, DEADLINE).await;
+        assert!(begun.elapsed() < ms(35), "{:?}", begun.elapsed());
     });
 }

@@ -1,18 +1,19 @@
 //! The steps of an actor's exit.
 //!
 //! An exit waits for the actor's tasks, and then *lingers* for its children: the actors that it has spawned with a link, and
-//! that exit with it. `report_once` in `actor/start_and_exit.rs` drives the steps when the actor's code has ended.
+//! that exit with it. It also lingers for the [cache writes](crate::hosting::succession) that a successor needs. `report_once` in
+//! `actor/start_and_exit.rs` drives the steps when the actor's code has ended.
 //!
 //! ```text
 //! Running ────────────────────────────────────────────────┐
 //!    │  kill: the code runs until its next await point    │
-//!    │  begin_exit: tasks or children remain              │ nothing to wait for
+//!    │  begin_exit: tasks, children or writes remain      │ nothing to wait for
 //!    ▼                                                    │
 //! Decided ────────────────────────────────────────────────┤
-//!    │  begin_lingering: the tasks have ended             │ no children
+//!    │  begin_lingering: the tasks have ended             │ killed, with nothing to wait for
 //!    ▼                                                    │
 //! Lingering                                               │
-//!    │  mark_exited: the children have exited             │ mark_exited
+//!    │  mark_exited: no children or writes remain         │ mark_exited
 //!    ▼                                                    │
 //! Exited ◄────────────────────────────────────────────────┘
 //!    │  mark_torn_down: the node has done the ExitCleanup
@@ -28,7 +29,7 @@ use crate::reason::ExitReason;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExitTiming {
     Now,
-    /// After its tasks and its children have ended.
+    /// After its tasks and its children have ended, and its cache writes have been replicated.
     Delayed,
 }
 
@@ -61,10 +62,10 @@ impl Core {
     }
 
     /// Begins the exit of an actor whose own code has ended. If it can exit at once, its stage stays as it is until `mark_exited`.
-    pub(crate) fn begin_exit(&self, reason: &ExitReason) -> ExitTiming {
+    pub(crate) fn begin_exit(&self, reason: &ExitReason, has_writes: bool) -> ExitTiming {
         let mut lifecycle = self.lifecycle.lock();
         let has_tasks = lifecycle.extras.stopping_tasks.is_some();
-        if !has_tasks && !lifecycle.has_children() {
+        if !has_tasks && !has_writes && !lifecycle.has_children() {
             lifecycle.refuse_new_children();
             return ExitTiming::Now;
         }
@@ -76,7 +77,7 @@ impl Core {
         ExitTiming::Delayed
     }
 
-    /// Continues a delayed exit once the tasks have ended. Returns `None` if there are no children to wait for.
+    /// Continues a delayed exit once the tasks have ended. Returns `None` if the actor has exited meanwhile.
     pub(crate) fn begin_lingering(&self) -> Option<Linger> {
         let mut lifecycle = self.lifecycle.lock();
         // `begin_exit` has left every delayed exit in this stage.
@@ -86,10 +87,6 @@ impl Core {
 
         lifecycle.refuse_new_children();
         let children = lifecycle.take_children();
-        if children.is_empty() {
-            return None;
-        }
-
         lifecycle.exit_state.advance(Stage::Lingering, reason.clone());
         Some(Linger { reason, children })
     }
@@ -139,7 +136,7 @@ impl Core {
 
 /// How far the exit has come.
 impl Core {
-    /// The exit reason of an actor that is only waiting for its children.
+    /// The exit reason of an actor that is only waiting for its children or its cache writes.
     pub(crate) fn lingering_reason(&self) -> Option<ExitReason> {
         self.lifecycle.lock().exit_state.reason_if_in(Stage::Lingering).cloned()
     }

@@ -5,3 +5,4 @@ mod hosting;
 mod interfaces;
 mod residents;
 mod routing;
+mod successors;
