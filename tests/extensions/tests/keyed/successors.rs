@@ -47,7 +47,7 @@ async fn three_hosts(world: &World, host: fn() -> ChildSpec) -> [Node; 3] {
 async fn move_first_instance(nodes: &[Node; 3]) {
     let first = nodes[0].keyed::<Generation>(KIND).get("ann").pid().await.unwrap();
     let (leaving, staying): (Vec<_>, Vec<_>) =
-        nodes.iter().partition(|node| node.name() == first.node());
+        nodes.iter().partition(|node| node.name() == first.any().node());
 
     let actor = staying[0].keyed::<Generation>(KIND).get("ann");
     let calls = async {
