@@ -7,10 +7,13 @@
 //! for its own writes, or else a busy cache would add a round trip to each exit on the node. An actor that is moving waits for
 //! those of the whole node, because it may have left its writes to another actor, and moves do not wait for each other.
 
+use tokio::time::Instant;
+
 use crate::actor::context::Common;
 use crate::actor::lifecycle::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
+use crate::proto::stop::Schedule;
 use crate::reason::ExitReason;
 use crate::scheduling::BoxFuture;
 use crate::scheduling::running::PRINCIPAL;
@@ -66,8 +69,15 @@ impl Writes {
     }
 
     /// Returns what the exit must wait for.
+    ///
+    /// A supervisor stops its children in turn, so their waits add up. They end when a shutdown runs short of time, because the
+    /// remaining children would otherwise be killed before their `terminate`.
     #[cold]
     pub(crate) fn flush(self, node: &Node) -> Option<BoxFuture<'static, ()>> {
-        node.find_extension::<Installed>().and_then(|installed| installed.0(node, self))
+        let installed = node.find_extension::<Installed>()?;
+        if node.instant_of(Schedule::end_of_handlers).is_some_and(|end| end <= Instant::now()) {
+            return None;
+        }
+        installed.0(node, self)
     }
 }

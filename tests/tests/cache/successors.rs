@@ -181,3 +181,33 @@ fn an_exit_does_not_wait_for_the_writes_of_others() {
         assert!(begun.elapsed() < ms(35), "{:?}", begun.elapsed());
     });
 }
+
+/// Sequence: 100 named children each write in `terminate`, so their round trips would take 7 s.
+#[test]
+fn the_waits_of_exits_do_not_use_up_the_time_of_a_shutdown() {
+    simulate(async |world| {
+        let [a, b, _c] = three_replicas(&world).await;
+        fix_delay(&world, ms(35));
+        let tree = Supervisor::one_for_one().start(&a).await.unwrap();
+        for name in (0..100).map(|number| format!("room {number}")) {
+            let room = tree.start_child(spec::<Room>(()).id(&name)).await.unwrap();
+            a.names().register(&name, &room).unwrap();
+        }
+
+        a.shutdown_within(secs(5)).await;
+        assert_eq!(b.cache("c").unwrap().get::<i64>("closed rooms"), Ok(Some(100)));
+    });
+}
+
+struct Room;
+
+#[actor]
+impl Room {
+    fn init() -> Self {
+        Self
+    }
+
+    fn terminate(&mut self, _: &ExitReason, cx: &mut Cx<Self>) {
+        cx.node().cache("c").unwrap().increment("closed rooms", 1).unwrap();
+    }
+}
