@@ -1,8 +1,6 @@
 //! Tells a drain which singletons have siblings that restart with them.
 //!
-//! Those siblings run only on the singleton's node, and may hold its pid. If the singleton moved ahead of them, their calls
-//! would fail, and they would run on two nodes. Stopping them first would fail the calls that it passes on to them. So it
-//! does not move: it refuses calls together with the other actors, and stops in its turn.
+//! Those siblings run only while their supervisor runs the singleton, so they may hold its pid.
 
 use super::Supervisor;
 use crate::proto::supervision::Strategy;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::supervision::SupervisorSpec;
-use starlings_fixtures::world::cluster;
+use starlings_fixtures::world::{cluster, mesh};
 use starlings_fixtures::{on_all, simulate};
 use starlings_registry::internal::builder::candidates;
 use tokio::time::sleep;
@@ -92,4 +92,35 @@ fn a_singleton_stops_after_its_later_siblings_under_rest_for_one() {
 #[test]
 fn a_singleton_stops_after_its_later_siblings_under_one_for_all() {
     shut_down_under_calls(Supervisor::one_for_all);
+}
+
+/// Adds 100 to the ledger when it stops, from any node.
+struct Clerk;
+
+#[actor(name = "restart_groups.clerk")]
+impl Clerk {
+    fn init() -> Self {
+        Self
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        cx.node().names().get::<Ledger>("ledger").add(100).await.unwrap();
+    }
+}
+
+#[test]
+fn a_singleton_answers_a_sibling_that_stops_on_another_node() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.spawnable::<Clerk>()).await;
+        let [a, b] = &nodes;
+        for node in &nodes {
+            let clerk = spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone()]), ());
+            let ledger = spec::<Ledger>(()).cluster_name("ledger");
+            Supervisor::rest_for_one().child(ledger).child(clerk).start(node).await.unwrap();
+        }
+        on_all(&nodes, |node| candidates(node, "ledger").len() == 2).await;
+
+        a.shutdown().await;
+        assert_eq!(b.names().get::<Ledger>("ledger").add(0).await.unwrap(), 100);
+    });
 }
