@@ -53,6 +53,7 @@ use failures::Failures;
 use fate::LateRun;
 pub use fate::ResidentFate;
 pub(crate) use fate::{Departure, FateVerdict};
+pub(crate) use instances::Beginning;
 use instances::Tenure;
 pub(crate) use ranking::Checkpoints;
 pub(crate) use record::{ALL_HOSTS_WAIT, Reach, Record, StartVerdict, StopVerdict};
@@ -99,6 +100,8 @@ struct Held {
     rank: Option<Rank>,
     /// What it has gained since the latest fault.
     lead: Lead,
+    /// Whether a host may lack the state that waits here for the next instance. That instance's [`Recording`] takes this over.
+    is_ahead: bool,
     /// Whether a state of a higher rank is about to arrive from the loser of a conflict.
     is_outranked: bool,
     /// The lost host that had the resident's only state.

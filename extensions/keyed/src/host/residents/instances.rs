@@ -68,9 +68,8 @@ impl Host {
         let shard = self.shard_of(key);
         if let (Some(state_type), Some(residents)) = (state_type, &mut self.residents) {
             let (kind, key, handoff) = (self.rules.kind.clone(), key.clone(), handoff.clone());
-            let (author, first) =
-                (Author { kind, key, shard, handoff }, beginning.first_checkpoint);
-            let recorder = Recorder::open(author, beginning.origin, state_type, rounds, first);
+            let author = Author { kind, key, shard, handoff };
+            let recorder = Recorder::open(author, &beginning, state_type, rounds);
             residents.recorders.insert(id, recorder);
         }
         if let Some(checkpoint) = beginning.start_from {
@@ -152,6 +151,9 @@ impl Host {
 
         if let Some(recorder) = self.residents.as_mut()?.recorders.remove(&id) {
             recorder.close(has_run_ended);
+            if !has_run_ended && recorder.key_if_ahead().is_some() {
+                self.table.shard_mut(shard).residents.on_left_ahead(key);
+            }
         }
         self.table.shard_mut(shard).residents.on_collected(id)
     }

@@ -18,7 +18,7 @@ use super::roster::{Entries, Roster};
 use super::rounds::{Round, Rounds};
 use crate::checkpoint::StateType;
 use crate::proto::Shard;
-use crate::proto::resident::{Checkpoints, Origin, Recording};
+use crate::proto::resident::{Beginning, Checkpoints, Origin, Recording};
 use crate::proto::side::Rank;
 
 /// A kind and an id, as `Cx::lasting_name` returns them.
@@ -61,23 +61,27 @@ impl Recorders {
 }
 
 impl Recorder {
-    /// `first` is the state from which the instance starts, and becomes the only checkpoint of its run.
+    /// The state from which the instance starts becomes the only checkpoint of its run.
     pub(super) fn open(
         author: Author,
-        origin: Origin,
+        beginning: &Beginning,
         state_type: StateType,
         rounds: Arc<Rounds>,
-        first: Option<Encoded>,
     ) -> Arc<Self> {
-        let recording = Mutex::new(Recording::new(origin, first.clone()));
+        let Beginning { origin, ref first_checkpoint, is_ahead, .. } = *beginning;
+        let recording = Mutex::new(Recording::new(origin, first_checkpoint.clone(), is_ahead));
         let recorder = Arc::new(Self { author, state_type, rounds, recording });
         let recorders = Recorders::of(recorder.roster().node());
         recorders.0.lock().insert(recorder.name(), Arc::clone(&recorder));
 
-        if let Some(state) = first {
+        if let Some(state) = first_checkpoint.clone() {
             recorder.author.handoff.leave_checkpoint(state);
             recorder.restore();
             recorder.replace(&recorder.stored().read());
+        }
+        if is_ahead {
+            // The round finds out whether all hosts have the state.
+            recorder.rounds.join(&recorder);
         }
         recorder
     }

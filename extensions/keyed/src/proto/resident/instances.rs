@@ -33,6 +33,8 @@ pub(crate) struct Beginning {
     /// The checkpoint that `init` gets, because the instance has inherited no state.
     pub(crate) start_from: Option<Encoded>,
     pub(crate) first_checkpoint: Option<Encoded>,
+    /// Whether a host may lack that checkpoint.
+    pub(crate) is_ahead: bool,
 }
 
 /// Starts.
@@ -102,7 +104,10 @@ impl ShardResidents {
             // A build without checkpoints may have handed on another type, which only `init` can convert.
             first_checkpoint = inherited.filter(|state| check(state).is_ok()).or(checkpoint);
         }
-        Ok(Some(Beginning { origin, start_from, first_checkpoint }))
+
+        let held = self.held.get_mut(view.id);
+        let is_ahead = held.is_some_and(|held| std::mem::take(&mut held.is_ahead));
+        Ok(Some(Beginning { origin, start_from, first_checkpoint, is_ahead }))
     }
 
     /// The `init` of the current instance has succeeded.

@@ -24,9 +24,9 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Takes the state from which the instance starts.
-    pub(crate) const fn new(origin: Origin, state: Option<Encoded>) -> Self {
-        Self { origin, state, is_queued: false, is_refused: false, is_ahead: false }
+    /// Takes the state from which the instance starts, and whether a host may lack that.
+    pub(crate) const fn new(origin: Origin, state: Option<Encoded>, is_ahead: bool) -> Self {
+        Self { origin, state, is_queued: false, is_refused: false, is_ahead }
     }
 
     pub(crate) const fn origin(&self) -> Origin {

@@ -3,6 +3,9 @@
 //! The first change after a fault raises the rank of that resident alone. If both instances have changed, or neither has, the
 //! ranks of their [sides](crate::proto::side) still decide.
 //!
+//! A change before the fault counts too if a host may lack it, because a partition begins seconds before it is noticed. It
+//! belongs to the state, and so outlasts a crash or a move of the instance that has made it.
+//!
 //! With checkpoints, a change is a checkpoint that differs from the last. Without them, the host cannot tell a change from a
 //! read, so every message counts, and an original always has changes that its empty copy lacks.
 //!
@@ -53,7 +56,21 @@ impl ShardResidents {
         if let Some(tenure) = view.current.and_then(|instance| self.tenures.get_mut(&instance)) {
             tenure.taken_before_fault = Some(taken);
         }
-        self.on_lead(view, lead)
+
+        let is_ahead = lead == Lead::Nothing && self.is_ahead(view.id);
+        self.on_lead(view, if is_ahead { Lead::Changes } else { lead })
+    }
+
+    /// Whether a host may lack the state that waits here for the next instance of an id.
+    pub(super) fn is_ahead(&self, id: &str) -> bool {
+        self.held.get(id).is_some_and(|held| held.is_ahead)
+    }
+
+    /// An instance has exited with a checkpoint that a host may lack.
+    pub(crate) fn on_left_ahead(&mut self, id: &str) {
+        if let Some(held) = self.held.get_mut(id) {
+            held.is_ahead = true;
+        }
     }
 
     pub(crate) fn on_lead(&mut self, view: &View<'_>, lead: Lead) -> Vec<Action> {

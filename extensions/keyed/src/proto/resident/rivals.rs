@@ -78,6 +78,12 @@ impl ShardResidents {
         {
             self.hold(view.id, run).rank.get_or_insert(inherited);
         }
+
+        // During a fault, a state's changes are in the rank that it brings. Before one, nothing says whether all hosts have them.
+        let awaits_instance = !value.is_backlog() && self.recording_origin(view).is_none();
+        if is_admitted && awaits_instance && !view.is_in_fault {
+            self.hold(view.id, run).is_ahead = true;
+        }
         is_admitted
     }
 

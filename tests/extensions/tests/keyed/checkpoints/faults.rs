@@ -148,6 +148,30 @@ fn the_changes_of_the_smaller_side_beat_an_idle_larger_side() {
     });
 }
 
+/// Sequence: before the hosts notice a partition, a resident of the larger side confirms a change, and crashes. With the unlucky
+/// score, it has no instance when they notice.
+// promise: residents.changes
+#[test]
+fn a_change_of_the_larger_side_still_counts_after_a_crash() {
+    for score in [12, UNLUCKY] {
+        seeds(1).run(async |world| {
+            let [a, b, c] = cluster(&world, Plan::Quiet).await?;
+            let id = ids_on(&a).await?.remove(0);
+            world.partition(&[&a, &b], &[&c]);
+            scores(&a).get(&id).add(score - 5).await??;
+            scores(&a).get(&id).crash()?;
+            wait(15).await;
+
+            assert_eq!(scores(&c).get(&id).add(1000).await??, 1005);
+            IS_BUG_FIXED.set(true);
+            world.heal();
+            wait(40).await;
+            assert_eq!(scores(&c).get(&id).read().await?, score);
+            Ok(())
+        });
+    }
+}
+
 #[test]
 fn the_changes_of_the_smaller_side_beat_a_larger_side_that_has_never_recorded() {
     seeds(1).run(async |world| {

@@ -221,8 +221,10 @@ impl Model {
             Step::CutOff(host) => {
                 self.lose(host);
                 (self.cut_off, self.absent) = (Some(host), Some(host));
-                let is_ahead =
-                    |one: &Host| one.instance.as_ref().is_some_and(|own| own.recording.is_ahead());
+                let is_ahead = |one: &Host| {
+                    one.rules.is_ahead(ID)
+                        || one.instance.as_ref().is_some_and(|own| own.recording.is_ahead())
+                };
                 self.has_larger_side_changed =
                     HOSTS.into_iter().any(|one| one != host && is_ahead(&self.hosts[one]));
             }
@@ -691,7 +693,7 @@ impl Model {
         assert_eq!(inherited.or(beginning.start_from), beginning.first_checkpoint);
 
         let state = beginning.first_checkpoint.as_ref().map(decoded);
-        let recording = Recording::new(origin, beginning.first_checkpoint);
+        let recording = Recording::new(origin, beginning.first_checkpoint, beginning.is_ahead);
         self.hosts[host].instance = Some(Instance {
             number,
             origin,
@@ -728,6 +730,9 @@ impl Model {
             return own.replica.remove(|slot| slot == Slot::Checkpoint(recording.origin().rank));
         }
 
+        if recording.is_ahead() {
+            own.rules.on_left_ahead(ID);
+        }
         if !has_lost {
             self.give_newer_checkpoint(host, origin);
         }
@@ -895,6 +900,16 @@ fn a_finish_on_the_smaller_side_does_not_end_a_resident_that_is_moving() {
         let (absent, owner) = if matches!(prefix[2], CutOff(0)) { (0, 1) } else { (1, 0) };
         let race = [Finish(absent), Elapse, Move(owner, 2), Heal, Send(absent, 2)];
         assert_eq!(after(&[prefix, &race].concat(), 1).outcome(), Ok(()));
+    }
+}
+
+/// Sequence: the instance that had made a change exited before the cut, so nothing recalled that the other side lacked it.
+#[test]
+fn a_change_that_a_host_lacks_outlasts_a_crash_and_a_move() {
+    use Step::*;
+    for (exit, owner) in [(Crash(0), 0), (Move(0, 2), 2)] {
+        let schedule = [Change(0), exit, CutOff(1), Elapse, Confirm(owner), Change(1)];
+        assert_eq!(after(&schedule, 1).outcome(), Ok(()));
     }
 }
 
