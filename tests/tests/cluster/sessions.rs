@@ -101,6 +101,28 @@ async fn a_stop_waits_for_the_signals_of_an_exit_in_progress() {
     }
 }
 
+/// Goal: an observer does not take a shell that is just attaching or leaving for a member, and then miss it for an hour.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_session_of_a_hidden_node_is_never_reported_as_visible() {
+    let builder = |name: &str| Node::builder(name).cookie("a cookie for this test only");
+    let a = builder("a@h").listen("127.0.0.1:0").start().await.unwrap();
+    let member = a.clone();
+    let visits = tokio::spawn(async move {
+        for number in 0..50 {
+            let shell = builder(&format!("shell{number}@h")).hidden().start().await.unwrap();
+            shell.connect_to(member.name()).at(member.address().unwrap()).await.unwrap();
+            shell.shutdown().await;
+        }
+    });
+
+    while !visits.is_finished() {
+        let sessions = a.report(a.name(), Query::new("sessions")).await.unwrap();
+        assert!(sessions.column("is_hidden").all(|cell| *cell == true.into()), "{sessions:?}");
+        tokio::task::yield_now().await;
+    }
+    visits.await.unwrap();
+}
+
 /// Injects a fault while casts and a call are in flight, and checks that the program notices nothing.
 async fn assert_unnoticed(from: &Node, to: &Node, fault: impl Fn()) {
     let mut events = from.node_events();
