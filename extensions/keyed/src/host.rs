@@ -9,6 +9,7 @@
 //! | `starting` | the start of one instance, and the window for starts |
 //! | `sweeping` | the passivation of idle actors |
 //! | `keeping` | the keys whose actors always run |
+//! | `confirming` | the wait until other hosts have a change |
 //! | `residents` | the actors that run from `start` until they finish |
 //! | `moving` | the handoff of one shard |
 //! | `leaving` | the handoff of all shards |
@@ -21,6 +22,7 @@
 //! values and its free shards, in that order. A supervised child for each shard would mean 1,024 actors and standbys on
 //! each node.
 
+mod confirming;
 mod driving;
 mod keeping;
 mod leaving;

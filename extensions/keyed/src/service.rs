@@ -15,7 +15,7 @@ use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node, NodeId, NodeInstance, 
 
 use crate::host::Leave;
 use crate::locator::KeyLocator;
-use crate::proto::resident::wire::split_label;
+use crate::proto::resident::Label;
 use crate::proto::{Event, Mismatch, Shape, State};
 use crate::routes::{Owner, Routes};
 
@@ -55,7 +55,7 @@ impl Effects<State> for Kinds {
             Event::Dropped(name, count, why) => log_dropped(node, &name, count, why),
             Event::DeadLetters { kind, backlog, reason } => {
                 for chunk in backlog {
-                    let name = split_label(&chunk.key).map_or(&*chunk.key, |(id, _)| id);
+                    let name = Label::read(&chunk.key).map_or(&*chunk.key, |label| label.id);
                     let to = Recipient { kind: Some(&kind), name };
                     node.drop_backlog(to, &chunk.encoded, &reason);
                 }

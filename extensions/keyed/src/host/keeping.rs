@@ -16,28 +16,23 @@
 mod fetched;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use starlings_cache::{Cache, Confirm, Snapshot};
+use starlings_cache::{Cache, Snapshot};
 use starlings_registry::Key;
 use starlings_runtime::internal::durable::{KeptChange, KeptMark, KeptStore};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
-use starlings_runtime::internal::services::{STORAGE_ERROR_PAUSE, outlasts};
-use starlings_runtime::{AnyPid, CALL_TIMEOUT_DEFAULT, Cx, Reply, SpawnError};
+use starlings_runtime::internal::services::STORAGE_ERROR_PAUSE;
+use starlings_runtime::{AnyPid, Cx, Reply, SpawnError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Host;
+use super::confirming::{CONFIRM_MAX, confirm_on_hosts};
 use crate::proto::life::Event;
 use crate::proto::resident::wire::id_of;
 use crate::proto::{Failure, Refusal, Shard};
 use fetched::Fetched;
 pub(super) use fetched::RecordsFetched;
-
-/// How long a host waits for a second node and for the tables after it has accepted a change.
-/// It is less than the timeout of their call.
-pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(4);
-const _: () = assert!(outlasts(CALL_TIMEOUT_DEFAULT, CONFIRM_MAX));
 
 /// The most keys in one transaction.
 const BATCH_MAX: usize = 1024;
@@ -146,14 +141,15 @@ impl Host {
         }
         self.refresh_kept(key, cx);
         self.sync_records(cx);
-        let nodes = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
+        let hosts = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
         let cache = self.keeping.cache.clone();
+        let (service, kind) = (self.service.clone(), self.kind.clone());
         cx.task(async move {
             // The answer waits for the tables for a while, but does not depend on them, so that it needs no quorum.
             let until = Instant::now() + CONFIRM_MAX;
-            let confirmed = cache.confirm(Confirm::Nodes(nodes), CONFIRM_MAX).await;
+            let confirmed = confirm_on_hosts(&cache, &service, &kind, || hosts).await;
             let _ = timeout_at(until, recorded).await;
-            reply.send(confirmed.map_err(|_| Refusal::Unconfirmed));
+            reply.send(confirmed.map(drop).ok_or(Refusal::Unconfirmed));
         });
     }
 

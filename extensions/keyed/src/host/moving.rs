@@ -22,11 +22,10 @@ use starlings_runtime::{AnyPid, Cx, NodeInstance};
 
 use super::Host;
 use super::driving::Removed;
-use super::residents::labelled;
-use super::table::{Life, Stage};
+use super::table::{Life, Stage, with_key};
 use crate::proto::Shard;
 use crate::proto::life::{Event, Instance, Stopping};
-use crate::proto::resident::Origin;
+use crate::proto::resident::{Label, Origin};
 
 /// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
 const DRAIN_WAIT_MAX: Duration = Duration::from_millis(250);
@@ -150,6 +149,7 @@ impl Host {
         }
 
         let mut left = removed.instance.handoff.take_left();
+        let is_ahead = self.is_ahead(removed.instance.id);
         let origin = self.end_instance(shard, key, removed.instance.id, &mut left);
         if !removed.is_late {
             if let Some(origin) = origin
@@ -159,9 +159,10 @@ impl Host {
             }
             return left.into_iter().for_each(|value| self.table.give(shard, key, value));
         }
-        let last_note = Note::last(key, self.pid.instance(), origin);
-        let mut values = labelled(key, origin.map(|origin| origin.run), left);
-        values.push(last_note);
+
+        let label = origin.map(|Origin { run, .. }| Label { id: key, run, is_ahead }.to_key());
+        let mut values: Vec<_> = with_key(label.as_deref().unwrap_or(key), left).collect();
+        values.push(Note::last(key, self.pid.instance(), origin));
         self.hand_on(shard, values);
         let shard = (&self.kind, shard);
         self.service.apply(|state, now, outbox| state.forget_late(now, shard, key, outbox));

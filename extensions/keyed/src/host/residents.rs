@@ -50,7 +50,6 @@ use rising::Pulse;
 use roster::Entries;
 pub(super) use roster::Roster;
 use rounds::Rounds;
-pub(super) use values::labelled;
 pub(super) use warnings::CountsDue;
 
 pub(super) struct Residents {

@@ -62,7 +62,7 @@ pub(crate) use rising::Lead;
 pub(crate) use status::ResidentStatus;
 use status::{LastStart, StartReason};
 pub(crate) use warnings::{Count, Imbalance, Incident, Warnings};
-pub(crate) use wire::{NotStarted, Origin, Run};
+pub(crate) use wire::{Label, NotStarted, Origin, Run};
 
 /// How long the roster keeps what belongs to no run. 30 s: by then an entry that was on its way has arrived, and a host that
 /// was cut off has noticed that.
@@ -314,11 +314,15 @@ impl ShardResidents {
         self.held.remove(id);
     }
 
+    fn label<'a>(&self, id: &'a str) -> Option<Label<'a>> {
+        self.held.get(id).map(|held| Label { id, run: held.run, is_ahead: held.is_ahead })
+    }
+
     /// The shard leaves with these values, which get the labels of their runs. Its late instances keep their tenures.
     pub(crate) fn release(&mut self, values: &mut [Value]) {
         for value in values {
-            if let Some(run) = self.held_run(&value.key) {
-                value.key = wire::label(&value.key, run);
+            if let Some(label) = self.label(&value.key) {
+                value.key = label.to_key();
             }
         }
         self.held.clear();

@@ -90,6 +90,12 @@ impl Host {
         self.residents.as_ref()?.recorders.get(&instance).map(Arc::as_ref)
     }
 
+    /// Whether a host may lack the checkpoint of an instance.
+    pub(in crate::host) fn is_ahead(&self, id: u64) -> bool {
+        let recorder = self.residents.as_ref().and_then(|residents| residents.recorders.get(&id));
+        recorder.is_some_and(|recorder| recorder.is_ahead())
+    }
+
     pub(super) fn stop_for_good(&mut self, shard: Shard, key: &Arc<str>, cx: &Cx<Self>) {
         let instance = self.table.life(shard, key).and_then(Life::current);
         if let Some(pid) = instance.and_then(|instance| instance.pid.as_ref()) {
@@ -151,7 +157,7 @@ impl Host {
 
         if let Some(recorder) = self.residents.as_mut()?.recorders.remove(&id) {
             recorder.close(has_run_ended);
-            if !has_run_ended && recorder.key_if_ahead().is_some() {
+            if !has_run_ended && recorder.is_ahead() {
                 self.table.shard_mut(shard).residents.on_left_ahead(key);
             }
         }

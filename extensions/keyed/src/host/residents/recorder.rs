@@ -112,9 +112,13 @@ impl Recorder {
         Receipt { recorder: self, round }
     }
 
-    /// Returns the id, if a host may lack its checkpoint.
-    pub(super) fn key_if_ahead(&self) -> Option<Arc<str>> {
-        self.recording.lock().is_ahead().then(|| Arc::clone(&self.author.key))
+    pub(super) fn key(&self) -> Arc<str> {
+        Arc::clone(&self.author.key)
+    }
+
+    /// Whether a host may lack the checkpoint.
+    pub(super) fn is_ahead(&self) -> bool {
+        self.recording.lock().is_ahead()
     }
 
     pub(super) fn on_shared(&self) {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use starlings_runtime::Cx;
 
-use super::recorder::Recorder;
 use crate::host::Host;
 use crate::host::table::{Life, Stage};
 use crate::proto::resident::Lead;
@@ -55,10 +54,12 @@ impl Host {
             for key in self.table.shard_mut(shard).residents.on_fault(rank, lead_max) {
                 let instance = self.table.life(shard, &key).and_then(Life::current);
                 let taken = instance.map_or(0, |instance| instance.handoff.taken_messages());
-                let lead = match self.recorder_of(shard, &key).and_then(Recorder::key_if_ahead) {
-                    Some(_) => Lead::Changes,
-                    None if self.rules.checkpoint.is_none() => Lead::Used,
-                    None => Lead::Nothing,
+                let lead = if self.rules.checkpoint.is_none() {
+                    Lead::Used
+                } else if instance.is_some_and(|instance| self.is_ahead(instance.id)) {
+                    Lead::Changes
+                } else {
+                    Lead::Nothing
                 };
                 self.apply(&key, cx, |rules, view| rules.on_rival_possible(view, taken, lead));
             }

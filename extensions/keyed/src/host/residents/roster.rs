@@ -1,20 +1,20 @@
 //! The roster: the cache in which the hosts of a kind share its residents and their arguments.
 
 use std::ops::Bound;
-use std::pin::pin;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use starlings_cache::{Cache, CacheEntry, CacheError, Confirm};
+use starlings_cache::{Cache, CacheEntry, CacheError};
 use starlings_registry::Key;
 use starlings_replication::internal::proto::batch::encode;
 use starlings_runtime::Node;
 use starlings_runtime::internal::hosting::Encoded;
-use starlings_runtime::internal::services::{NodeForServices, RECHECK_INTERVAL, outlasts};
-use tokio::time::{Instant, timeout};
+use starlings_runtime::internal::services::{NodeForServices, outlasts};
+use tokio::time::Instant;
 
 use crate::checkpoint::report_failure;
-use crate::host::keeping::{CONFIRM_MAX, TOMBSTONE_PREFIX, tombstone};
+use crate::host::confirming::{CONFIRM_MAX, confirm_on_hosts};
+use crate::host::keeping::{TOMBSTONE_PREFIX, tombstone};
 use crate::proto::Shard;
 use crate::proto::resident::wire::{self, Start, StopEntry, Stored, Tombstone, checkpoint_key};
 use crate::proto::resident::{ALL_HOSTS_WAIT, Checkpoints, Origin, Reach, Record};
@@ -157,22 +157,8 @@ impl Roster {
     pub(super) async fn confirm(&self) -> Reach {
         let began = Instant::now();
         let hosts_needed = || Reach::hosts_needed(self.count_hosts(), began.elapsed());
-        loop {
-            let needed = hosts_needed();
-            let time_left = CONFIRM_MAX.saturating_sub(began.elapsed());
-            let mut confirmed = pin!(self.cache.confirm(Confirm::Nodes(needed), time_left));
-
-            // A host that leaves meanwhile never confirms.
-            while needed <= hosts_needed() {
-                if let Ok(outcome) = timeout(RECHECK_INTERVAL, &mut confirmed).await {
-                    // A host that has joined meanwhile must confirm too.
-                    if outcome.is_ok() && needed < hosts_needed() {
-                        break;
-                    }
-                    return Reach::of(outcome.is_ok(), needed, self.count_hosts());
-                }
-            }
-        }
+        let reached = confirm_on_hosts(&self.cache, &self.service, &self.kind, hosts_needed).await;
+        Reach::of(reached, self.count_hosts())
     }
 
     pub(super) fn count_hosts(&self) -> usize {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::recorder::Recorder;
 use super::{Changed, Roster};
-use crate::host::keeping::CONFIRM_MAX;
+use crate::host::confirming::CONFIRM_MAX;
 use crate::proto::resident::Reach;
 
 /// The pause between two rounds, unless a resident waits for its checkpoint. It takes the place of the cache's batching interval,
@@ -68,7 +68,8 @@ impl Rounds {
             let recorders = || recorders.iter().filter_map(Weak::upgrade);
             let fault = self.roster.fault();
             if fault.is_some() {
-                let keys = recorders().filter_map(|recorder| recorder.key_if_ahead()).collect();
+                let ahead = recorders().filter(|recorder| recorder.is_ahead());
+                let keys = ahead.map(|recorder| recorder.key()).collect();
                 self.roster.node().notify(host, Changed(keys));
             }
             recorders().for_each(|recorder| recorder.write_queued());

@@ -9,10 +9,9 @@ use starlings_runtime::{Cx, DeadLetterReason, NodeInstance};
 
 use super::recorder::Recorder;
 use crate::host::Host;
-use crate::host::table::{Life, with_key};
+use crate::host::table::Life;
 use crate::proto::life::Event;
-use crate::proto::resident::wire::{label, split_label};
-use crate::proto::resident::{Origin, Run};
+use crate::proto::resident::{Label, Origin};
 use crate::proto::{OPENING_MAX, Shard};
 
 impl Host {
@@ -21,15 +20,15 @@ impl Host {
         if self.residents.is_none() {
             return Some(value);
         }
-        let Some((key, run)) = split_label(&value.key) else {
+        let Some(label) = Label::read(&value.key) else {
             self.drop_values(&value.key, &[value.encoded]);
             return None;
         };
-        if !self.decide(key, |rules, view| rules.on_value(view, run, &value.encoded))? {
-            self.drop_values(key, &[value.encoded]);
+        if !self.decide(label.id, |rules, view| rules.on_value(view, label, &value.encoded))? {
+            self.drop_values(label.id, &[value.encoded]);
             return None;
         }
-        Some(Value { key: key.to_owned(), encoded: value.encoded })
+        Some(Value { key: label.id.to_owned(), encoded: value.encoded })
     }
 
     /// The next instance is about to inherit a state. If the checkpoint outranks that state, it inherits the checkpoint first.
@@ -118,13 +117,5 @@ impl Host {
             let to = Recipient { kind: Some(&self.rules.kind), name: key };
             self.service.node().drop_backlog(to, chunk, &DeadLetterReason::no_resident());
         }
-    }
-}
-
-/// Prepares what a late instance has left for its way to another host.
-pub(in crate::host) fn labelled(key: &str, run: Option<Run>, left: Vec<Encoded>) -> Vec<Value> {
-    match run {
-        Some(run) => with_key(&label(key, run), left).collect(),
-        None => with_key(key, left).collect(),
     }
 }

@@ -118,12 +118,12 @@ impl Reach {
         }
     }
 
-    /// Judges the outcome of a wait for `needed` of the hosts.
-    pub(crate) const fn of(has_succeeded: bool, needed: usize, hosts: usize) -> Self {
-        match has_succeeded {
-            true if needed >= hosts => Self::AllHosts,
-            true => Self::TwoHosts,
-            false => Self::ThisHost,
+    /// Judges the outcome of a wait. If it has succeeded, it has `reached` this many of the hosts.
+    pub(crate) const fn of(reached: Option<usize>, hosts: usize) -> Self {
+        match reached {
+            Some(reached) if reached >= hosts => Self::AllHosts,
+            Some(_) => Self::TwoHosts,
+            None => Self::ThisHost,
         }
     }
 }

@@ -57,13 +57,8 @@ impl ShardResidents {
             tenure.taken_before_fault = Some(taken);
         }
 
-        let is_ahead = lead == Lead::Nothing && self.is_ahead(view.id);
+        let is_ahead = self.held.get(view.id).is_some_and(|held| held.is_ahead);
         self.on_lead(view, if is_ahead { Lead::Changes } else { lead })
-    }
-
-    /// Whether a host may lack the state that waits here for the next instance of an id.
-    pub(super) fn is_ahead(&self, id: &str) -> bool {
-        self.held.get(id).is_some_and(|held| held.is_ahead)
     }
 
     /// An instance has exited with a checkpoint that a host may lack.

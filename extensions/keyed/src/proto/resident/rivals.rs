@@ -14,7 +14,7 @@ use std::time::Duration;
 use starlings_runtime::NodeInstance;
 use starlings_runtime::internal::hosting::Encoded;
 
-use super::{Action, Incident, Lead, Origin, Run, ShardResidents, StartReason, View};
+use super::{Action, Incident, Label, Lead, Origin, Run, ShardResidents, StartReason, View};
 use crate::proto::side::Rank;
 
 /// How long after a shard has opened the runs that its last owner has accepted may still arrive.
@@ -68,7 +68,8 @@ impl ShardResidents {
     }
 
     /// A state or casts of a run have arrived. Returns whether to keep them.
-    pub(crate) fn on_value(&mut self, view: &View<'_>, run: Run, value: &Encoded) -> bool {
+    pub(crate) fn on_value(&mut self, view: &View<'_>, label: Label<'_>, value: &Encoded) -> bool {
+        let Label { run, is_ahead, .. } = label;
         let is_admitted = self.admit(view, run);
 
         // Casts may have waited for a late instance, whose finish counts however often the shard has moved.
@@ -79,9 +80,8 @@ impl ShardResidents {
             self.hold(view.id, run).rank.get_or_insert(inherited);
         }
 
-        // During a fault, a state's changes are in the rank that it brings. Before one, nothing says whether all hosts have them.
-        let awaits_instance = !value.is_backlog() && self.recording_origin(view).is_none();
-        if is_admitted && awaits_instance && !view.is_in_fault {
+        // An instance that has begun gets the state only as an event.
+        if is_admitted && is_ahead && self.recording_origin(view).is_none() {
             self.hold(view.id, run).is_ahead = true;
         }
         is_admitted

@@ -96,11 +96,21 @@ fn only_a_large_imbalance_is_lopsided() {
 #[test]
 fn a_label_keeps_the_id_and_its_shard() {
     for id in ["m1", "game7/alice", "a/\0f"] {
-        let key = label(id, 255);
-        assert_eq!(split_label(&key), Some((id, 255)));
-        assert_eq!(shard_of(&key, 1024), shard_of(id, 1024));
+        for is_ahead in [false, true] {
+            let label = Label { id, run: 255, is_ahead };
+            let key = label.to_key();
+            assert_eq!(Label::read(&key), Some(label));
+            assert_eq!(shard_of(&key, 1024), shard_of(id, 1024));
+        }
     }
-    assert_eq!(split_label("game7/ff"), None);
+    assert_eq!(Label::read("game7/ff"), None);
+}
+
+/// Goal: hosts of all builds read each other's labels. Each parses all that follows the separator as a number.
+#[test]
+fn labels_stay_as_they_are() {
+    let keys = [false, true].map(|is_ahead| Label { id: "m", run: 255, is_ahead }.to_key());
+    assert_eq!(keys, ["m/\0ff", "m/\0+ff"]);
 }
 
 /// Goal: hosts of all builds read each other's entries.

@@ -25,6 +25,9 @@ const CHECKPOINT_PREFIX: &[u8] = &[0xfa];
 /// Separates an id from its run in the key of a handoff value. The slash keeps the value in the shard of the id.
 const LABEL_SEPARATOR: &str = "/\0";
 
+/// Precedes the run in the label of a state that is ahead. A host that does not know it reads it as the sign of the number.
+const AHEAD_MARK: &str = "+";
+
 /// One use of an id, from its `start` until it finishes or is stopped. The caller of `start` numbers it at random, so that
 /// hosts can tell a repeated request from a new one.
 pub(crate) type Run = u64;
@@ -73,6 +76,15 @@ pub(crate) struct Origin {
 pub(crate) struct Stored<'a> {
     pub(crate) origin: Origin,
     entry: &'a [u8],
+}
+
+/// The key under which the state and the casts of a run travel to another host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Label<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) run: Run,
+    /// Whether the state has a change that a host may lack.
+    pub(crate) is_ahead: bool,
 }
 
 /// Why a resident is not started. Each cause travels as a failed `init` with an exit reason of its own kind, because a
@@ -130,6 +142,20 @@ impl<'a> Stored<'a> {
     }
 }
 
+impl<'a> Label<'a> {
+    pub(crate) fn to_key(self) -> String {
+        let Self { id, run, is_ahead } = self;
+        let mark = if is_ahead { AHEAD_MARK } else { "" };
+        format!("{id}{LABEL_SEPARATOR}{mark}{run:x}")
+    }
+
+    pub(crate) fn read(key: &'a str) -> Option<Self> {
+        let (id, run) = key.rsplit_once(LABEL_SEPARATOR)?;
+        let is_ahead = run.starts_with(AHEAD_MARK);
+        Some(Self { id, run: Run::from_str_radix(run, 16).ok()?, is_ahead })
+    }
+}
+
 impl From<NotStarted<'_>> for SpawnError {
     fn from(cause: NotStarted<'_>) -> Self {
         Self::InitFailed(match cause {
@@ -182,15 +208,4 @@ pub(crate) fn checkpoint_key(id: &str, rank: Option<Rank>) -> Vec<u8> {
 pub(crate) fn id_of(key: &[u8]) -> Option<&[u8]> {
     let of_checkpoint = || key.strip_prefix(CHECKPOINT_PREFIX)?.split(|byte| *byte == 0xff).next();
     key.strip_prefix(FINISH_PREFIX).or_else(of_checkpoint)
-}
-
-/// Returns the key under which the state and the casts of a run travel to another host.
-pub(crate) fn label(id: &str, run: Run) -> String {
-    format!("{id}{LABEL_SEPARATOR}{run:x}")
-}
-
-/// Undoes [`label`].
-pub(crate) fn split_label(key: &str) -> Option<(&str, Run)> {
-    let (id, run) = key.rsplit_once(LABEL_SEPARATOR)?;
-    Some((id, Run::from_str_radix(run, 16).ok()?))
 }

@@ -148,8 +148,8 @@ fn the_changes_of_the_smaller_side_beat_an_idle_larger_side() {
     });
 }
 
-/// Sequence: before the hosts notice a partition, a resident of the larger side confirms a change, and crashes. With the unlucky
-/// score, it has no instance when they notice.
+/// Sequence: before the hosts notice a partition, a resident of the larger side confirms a change, and crashes. With
+/// `UNLUCKY`, its `init` then fails, so it has no instance when they notice.
 // promise: residents.changes
 #[test]
 fn a_change_of_the_larger_side_still_counts_after_a_crash() {
@@ -170,6 +170,48 @@ fn a_change_of_the_larger_side_still_counts_after_a_crash() {
             Ok(())
         });
     }
+}
+
+/// Sequence: before the hosts notice a partition, a host of the larger side shuts down. One of its residents has just changed.
+// promise: residents.changes
+#[test]
+fn a_resident_that_moves_on_the_larger_side_wins_only_if_it_has_changed() {
+    for (points, expected) in [(0, 1005), (7, 12)] {
+        seeds(1).run(async |world| {
+            let [a, b, c, d] = cluster(&world, Plan::Quiet).await?;
+            let id = ids_on(&d).await?.remove(0);
+            world.partition(&[&a, &b, &d], &[&c]);
+            scores(&a).get(&id).add_without_waiting(points).await?;
+            d.shutdown().await;
+            wait(15).await;
+
+            assert_eq!(scores(&c).get(&id).add(1000).await??, 1005);
+            world.heal();
+            wait(40).await;
+            assert_eq!(scores(&c).get(&id).read().await?, expected);
+            Ok(())
+        });
+    }
+}
+
+// promise: residents.checkpoint
+#[test]
+fn a_former_host_does_not_confirm_a_checkpoint() {
+    seeds(1).run(async |world| {
+        let [a, b] = cluster(&world, Plan::Quiet).await?;
+        let [former] = world.start(["c"], NodeBuilder::start).await?;
+        let host = with_checkpoints().into_child("scores");
+        let supervisor = Supervisor::one_for_one().child(host).start(&former).await?;
+        wait(1).await;
+        supervisor.terminate_child("scores".into()).await??;
+        wait(1).await;
+
+        let score = scores(&a).get(ids_on(&a).await?.remove(0));
+        assert_eq!(score.add(1).await?, Ok(6));
+        world.pause(&b);
+        assert_eq!(score.add(1).await?, Err(CheckpointError::Unconfirmed));
+        Ok(())
+    });
 }
 
 #[test]

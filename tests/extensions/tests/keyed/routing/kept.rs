@@ -1,6 +1,7 @@
 //! The tables' record of kept keys survives a restart of all nodes, and does not bring released keys back.
 
 use starlings::inspection::{Cell, Query};
+use starlings::keyed::KeyedError;
 use starlings::prelude::*;
 use starlings::until;
 use starlings_fixtures::world::mesh;
@@ -9,7 +10,9 @@ use starlings_tables::internal::testing::TablesConfigForTests as _;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use super::cluster::{KIND, host, host_all, keys, rebalance, start, start_voters, stats, workers};
+use super::cluster::{
+    KIND, host, host_all, keys, rebalance, start, start_patient, start_voters, stats, workers,
+};
 use super::worker::{Setup, Worker};
 
 const KEYS: usize = 12;
@@ -58,6 +61,23 @@ async fn expect_running(node: &Node, count: usize) {
         assert_eq!(running().await, count as u64);
         sleep(secs(1)).await;
     }
+}
+
+#[test]
+fn a_former_host_does_not_confirm_a_keep() {
+    simulate(async |world| {
+        let [a, b, former] = start_patient(&world, ["a", "b", "c"]).await;
+        host_all(&world, &[&a, &b], short_lived()).await;
+        let supervisor = Supervisor::one_for_one().child(short_lived().into_child(KIND));
+        let supervisor = supervisor.start(&former).await.unwrap();
+        sleep(secs(1)).await;
+        supervisor.terminate_child(KIND.into()).await.unwrap().unwrap();
+        sleep(secs(1)).await;
+
+        workers(&a).keep("0").await.unwrap();
+        world.pause(&b);
+        assert_eq!(workers(&a).keep("1").await, Err(KeyedError::Unconfirmed));
+    });
 }
 
 // promise: keyed.keep

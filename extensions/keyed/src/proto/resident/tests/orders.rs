@@ -18,6 +18,8 @@ const ID: &str = "m";
 const HOSTS: [usize; 3] = [0, 1, 2];
 
 type Changes = u16;
+/// The states that leave with the shard.
+type Values = (Label<'static>, Vec<Changes>);
 type Outcome = Result<(), &'static str>;
 
 const LOST_CHANGE: &str = "a confirmed change is lost";
@@ -103,6 +105,8 @@ struct Model {
     confirmed: Changes,
     /// What the smaller side has acknowledged.
     confirmed_apart: Changes,
+    /// Whether the latest change has not been confirmed by all hosts.
+    has_unshared_change: bool,
     /// Whether the larger side has a change that the smaller one may lack.
     has_larger_side_changed: bool,
     of_earlier_runs: Changes,
@@ -221,12 +225,8 @@ impl Model {
             Step::CutOff(host) => {
                 self.lose(host);
                 (self.cut_off, self.absent) = (Some(host), Some(host));
-                let is_ahead = |one: &Host| {
-                    one.rules.is_ahead(ID)
-                        || one.instance.as_ref().is_some_and(|own| own.recording.is_ahead())
-                };
                 self.has_larger_side_changed =
-                    HOSTS.into_iter().any(|one| one != host && is_ahead(&self.hosts[one]));
+                    self.has_unshared_change && self.hosts[host].claim.is_none();
             }
             Step::Heal => self.heal(),
             Step::Yield(host) => self.give_up(host),
@@ -240,6 +240,7 @@ impl Model {
         self.changes += 1;
         instance.state = Some(state);
         instance.recording.record(encoded(state));
+        self.has_unshared_change = true;
         self.has_larger_side_changed |= self.absent.is_some_and(|absent| absent != host);
         self.apply(host, |rules, view| rules.on_lead(view, Lead::Changes));
         self.write(host, |own, _| own.take_queued());
@@ -251,6 +252,7 @@ impl Model {
         let counts = self.hosts[host].replica.with_checkpoints(|stored| recording.counts(&stored));
         if self.side_of(host).fault(self.now).is_none() {
             self.hosts[host].instance.as_mut().unwrap().recording.on_shared();
+            self.has_unshared_change = false;
         }
         if counts && origin.run == self.run {
             let is_apart = self.absent == Some(host);
@@ -346,7 +348,7 @@ impl Model {
         };
         (self.is_stopped, self.confirmed, self.confirmed_apart) = (false, 0, 0);
         (self.highest_instance, self.highest_apart, self.highest_finish) = (0, 0, 0);
-        self.is_finish_final = false;
+        (self.is_finish_final, self.has_unshared_change) = (false, false);
         self.of_earlier_runs = (1 << self.changes) - 1;
 
         self.put(host, Entry::Start(start));
@@ -489,7 +491,7 @@ impl Model {
         self.peers(host).find(|peer| order(*peer) > order(host))
     }
 
-    fn claim(&mut self, host: usize, values: Option<(Run, Vec<Changes>)>) {
+    fn claim(&mut self, host: usize, values: Option<Values>) {
         let (last_owner, mut last) = self.hosts[host].last_claim;
         let own = &self.hosts[host];
         let run = own.replica.record().run();
@@ -517,8 +519,7 @@ impl Model {
         }
     }
 
-    /// Returns the run and the values that leave with the shard.
-    fn release(&mut self, host: usize, has_lost: bool) -> Option<(Run, Vec<Changes>)> {
+    fn release(&mut self, host: usize, has_lost: bool) -> Option<Values> {
         while self.allows(Step::ConfirmEnd(host)) {
             self.confirm_end(host);
         }
@@ -526,9 +527,9 @@ impl Model {
         self.collect(host, has_lost);
 
         let own = &mut self.hosts[host];
-        let run = own.rules.held_run(ID);
+        let label = own.rules.label(ID);
         own.rules.release(&mut []);
-        run.zip(Some(std::mem::take(&mut own.resting)))
+        label.zip(Some(std::mem::take(&mut own.resting)))
     }
 
     fn give_up(&mut self, loser: usize) {
@@ -541,14 +542,14 @@ impl Model {
     }
 
     /// `loser` is the rank in the last note, if the values come from the loser of a conflict.
-    fn unpack(&mut self, host: usize, values: Option<(Run, Vec<Changes>)>, loser: Option<Rank>) {
-        let Some((run, values)) = values else { return };
+    fn unpack(&mut self, host: usize, values: Option<Values>, loser: Option<Rank>) {
+        let Some((label @ Label { run, .. }, values)) = values else { return };
         if let Some(rank) = loser {
             self.apply(host, |rules, view| rules.on_rival(view, Origin { run, rank }));
             self.give_newer_checkpoint(host, Origin { run, rank });
         }
         for value in values {
-            if !self.decide(host, |rules, view| rules.on_value(view, run, &encoded(value))) {
+            if !self.decide(host, |rules, view| rules.on_value(view, label, &encoded(value))) {
                 continue;
             }
             let own = &mut self.hosts[host];
@@ -716,6 +717,9 @@ impl Model {
             let state = state.unwrap_or(0);
             self.check(state & self.of_earlier_runs == 0, "a state has reached another run");
             self.check(self.absent == Some(host) || self.has_confirmed(state), LOST_CHANGE);
+        }
+        if beginning.is_ahead {
+            self.apply(host, |rules, view| rules.on_lead(view, Lead::Changes));
         }
     }
 
@@ -911,6 +915,14 @@ fn a_change_that_a_host_lacks_outlasts_a_crash_and_a_move() {
         let schedule = [Change(0), exit, CutOff(1), Elapse, Confirm(owner), Change(1)];
         assert_eq!(after(&schedule, 1).outcome(), Ok(()));
     }
+}
+
+#[test]
+fn a_move_is_no_change() {
+    use Step::*;
+    let moved = [Change(0), Confirm(0), Move(0, 2), Refresh(2)];
+    let apart = [CutOff(1), Claim(1), Refresh(1), Change(1), Confirm(1)];
+    assert_eq!(after(&[&moved[..], &apart].concat(), 1).outcome(), Ok(()));
 }
 
 #[test]
