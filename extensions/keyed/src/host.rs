@@ -50,7 +50,6 @@ use starlings_runtime::{
 use crate::control::LastCheckpoint;
 use crate::error::KeyedError;
 use crate::proto::life::{Event, Request};
-use crate::proto::resident::Lead;
 use crate::proto::window::TICK;
 use crate::proto::{Order, Refusal, ResidentAnswer, Shard, kind_of, shard_of};
 use crate::routes::Owner;
@@ -321,7 +320,7 @@ impl Host {
     #[info]
     fn residents_changed(&mut self, changed: Changed, cx: &mut Cx<Self>) {
         for key in &changed.0 {
-            self.on_lead(key, Lead::Changes, cx);
+            self.on_resident_changed(key, cx);
         }
     }
 

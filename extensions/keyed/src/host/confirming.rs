@@ -20,6 +20,13 @@ use crate::service::Keying;
 pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(4);
 const _: () = assert!(outlasts(CALL_TIMEOUT_DEFAULT, CONFIRM_MAX));
 
+/// The nodes that have some writes.
+struct Holders {
+    /// This node counts as one.
+    hosts: usize,
+    others: usize,
+}
+
 /// Returns how many hosts are known to have the writes, including this one, or `None` if too few have them in time.
 ///
 /// `hosts_needed` is asked again during the wait, because hosts join and leave.
@@ -30,22 +37,25 @@ pub(super) async fn confirm_on_hosts(
     hosts_needed: impl Fn() -> usize,
 ) -> Option<usize> {
     let (began, written) = (Instant::now(), cache.last_write());
-    let count_others = || {
+    let holders = || {
         let hosts = service.read(|state| state.hosts(kind));
         let peers = cache.peers_with(written);
-        peers.iter().filter(|peer| hosts.iter().all(|host| host.instance() != *peer)).count()
+        let others =
+            peers.iter().filter(|peer| hosts.iter().all(|host| host.instance() != *peer)).count();
+        Holders { hosts: 1 + peers.len() - others, others }
     };
+    let nodes_needed = || hosts_needed() + holders().others;
 
     loop {
-        let nodes = hosts_needed() + count_others();
+        let nodes = nodes_needed();
         let time_left = CONFIRM_MAX.saturating_sub(began.elapsed());
         let mut confirmed = pin!(cache.confirm_up_to(written, Confirm::Nodes(nodes), time_left));
 
         // A node that leaves meanwhile never confirms.
-        while nodes <= hosts_needed() + count_others() {
+        while nodes <= nodes_needed() {
             if let Ok(outcome) = timeout(RECHECK_INTERVAL, &mut confirmed).await {
                 outcome.ok()?;
-                let hosts = nodes.saturating_sub(count_others());
+                let hosts = holders().hosts;
                 if hosts >= hosts_needed() {
                     return Some(hosts);
                 }

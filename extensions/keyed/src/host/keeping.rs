@@ -141,13 +141,13 @@ impl Host {
         }
         self.refresh_kept(key, cx);
         self.sync_records(cx);
-        let hosts = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
         let cache = self.keeping.cache.clone();
         let (service, kind) = (self.service.clone(), self.kind.clone());
         cx.task(async move {
             // The answer waits for the tables for a while, but does not depend on them, so that it needs no quorum.
             let until = Instant::now() + CONFIRM_MAX;
-            let confirmed = confirm_on_hosts(&cache, &service, &kind, || hosts).await;
+            let hosts_needed = || service.read(|state| state.hosts(&kind).len()).min(2);
+            let confirmed = confirm_on_hosts(&cache, &service, &kind, hosts_needed).await;
             let _ = timeout_at(until, recorded).await;
             reply.send(confirmed.map(drop).ok_or(Refusal::Unconfirmed));
         });

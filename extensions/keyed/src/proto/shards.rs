@@ -64,6 +64,8 @@ pub(super) struct Shards {
     host: AnyPid,
     status: Status,
     side: Side,
+    /// The hosts that have withdrawn as planned while others are lost. If they resume, they replace none of those.
+    withdrawn: OrdSet<NodeInstance>,
     majority: Majority,
     /// Whether the ranks of all candidates rose before their latest change.
     do_ranks_rise: bool,
@@ -191,6 +193,7 @@ impl Shards {
             host,
             status,
             side: Side::default(),
+            withdrawn: OrdSet::new(),
             majority: Majority::new(now),
             do_ranks_rise: false,
             all,
@@ -485,15 +488,24 @@ impl Shards {
     fn update_side(&mut self, cx: &mut Context<'_>, changed: &AnyPid) {
         let hosts: Vec<_> = cx.candidates.staying().map(AnyPid::node).collect();
         let present = hosts.len();
+        let is_connected = |node: &NodeInstance| {
+            node == self.host.instance() || cx.names.facts().home(node).is_some()
+        };
+        self.withdrawn.retain(is_connected);
+
         if cx.candidates.staying().any(|host| host == changed) {
-            self.side.on_joined(cx.now, present);
+            if !self.withdrawn.remove(changed.instance()) {
+                self.side.on_joined(cx.now, present);
+            }
             self.majority.on_joined(cx.now, changed.node(), &hosts);
-        } else if *changed != self.host && cx.names.facts().home(changed.instance()).is_none() {
+        } else if !is_connected(changed.instance()) {
             if self.side.begin_fault(cx.now, self.do_ranks_rise) {
                 self.order(cx, Order::Fault);
             }
             self.side.on_lost(cx.now, present);
             self.majority.on_lost(cx.now, changed.node(), &hosts);
+        } else if self.side.has_lost_hosts(cx.now) {
+            self.withdrawn.insert(changed.instance().clone());
         }
     }
 

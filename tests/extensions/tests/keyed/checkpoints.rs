@@ -108,6 +108,17 @@ impl Score {
     }
 
     #[call]
+    async fn add_after(
+        &mut self,
+        work: Duration,
+        points: u32,
+        cx: &mut Cx<Self>,
+    ) -> Result<u32, CheckpointError> {
+        sleep(work).await;
+        self.add(points, cx).await
+    }
+
+    #[call]
     fn add_without_waiting(&mut self, points: u32, cx: &mut Cx<Self>) {
         self.state.score += points;
         cx.checkpoint(&self.state).unwrap();

@@ -121,6 +121,15 @@ impl Recorder {
         self.recording.lock().is_ahead()
     }
 
+    /// Returns whether the rank must rise.
+    pub(super) fn ask_for_rise(&self) -> bool {
+        self.recording.lock().ask_for_rise()
+    }
+
+    pub(super) fn on_risen(&self) {
+        self.recording.lock().on_risen();
+    }
+
     pub(super) fn on_shared(&self) {
         self.recording.lock().on_shared();
     }

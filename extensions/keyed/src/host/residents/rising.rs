@@ -66,7 +66,16 @@ impl Host {
         }
     }
 
-    pub(in crate::host) fn on_lead(&mut self, key: &str, lead: Lead, cx: &Cx<Self>) {
+    /// If the shard is moving, the state stays ahead, and its rank rises on the next host.
+    pub(in crate::host) fn on_resident_changed(&mut self, key: &str, cx: &Cx<Self>) {
+        let Some(shard) = self.open_shard_of(key) else { return };
+        self.on_lead(key, Lead::Changes, cx);
+        if let Some(recorder) = self.recorder_of(shard, key) {
+            recorder.on_risen();
+        }
+    }
+
+    pub(super) fn on_lead(&mut self, key: &str, lead: Lead, cx: &Cx<Self>) {
         let is_in_fault = self.residents.as_ref().is_some_and(|it| it.fault.is_some());
         if is_in_fault && self.table.shard(self.shard_of(key)).residents.would_rise(key, lead) {
             self.apply(key, cx, |rules, view| rules.on_lead(view, lead));

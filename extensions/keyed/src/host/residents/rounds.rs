@@ -68,14 +68,16 @@ impl Rounds {
             let recorders = || recorders.iter().filter_map(Weak::upgrade);
             let fault = self.roster.fault();
             if fault.is_some() {
-                let ahead = recorders().filter(|recorder| recorder.is_ahead());
-                let keys = ahead.map(|recorder| recorder.key()).collect();
+                let rising = recorders().filter(|recorder| recorder.ask_for_rise());
+                let keys = rising.map(|recorder| recorder.key()).collect();
                 self.roster.node().notify(host, Changed(keys));
             }
             recorders().for_each(|recorder| recorder.write_queued());
 
             let reach = self.roster.confirm().await;
-            if reach == Reach::AllHosts && self.roster.fault() == fault {
+            // A host that has left with late instances no longer knows of faults, so the next host has to find out.
+            let is_hosting = self.roster.side().is_some();
+            if reach == Reach::AllHosts && is_hosting && self.roster.fault() == fault {
                 recorders().for_each(|recorder| recorder.on_shared());
             }
             if reach != Reach::ThisHost {

@@ -21,12 +21,14 @@ pub(crate) struct Recording {
     is_refused: bool,
     /// Whether a host may lack `state`.
     is_ahead: bool,
+    /// Whether `state` has changed during a fault, and the rank has yet to rise for that. It cannot while the shard is moving.
+    awaits_rise: bool,
 }
 
 impl Recording {
     /// Takes the state from which the instance starts, and whether a host may lack that.
     pub(crate) const fn new(origin: Origin, state: Option<Encoded>, is_ahead: bool) -> Self {
-        Self { origin, state, is_queued: false, is_refused: false, is_ahead }
+        Self { origin, state, is_queued: false, is_refused: false, is_ahead, awaits_rise: false }
     }
 
     pub(crate) const fn origin(&self) -> Origin {
@@ -38,10 +40,20 @@ impl Recording {
     }
 
     pub(crate) const fn is_ahead(&self) -> bool {
-        self.is_ahead
+        self.is_ahead || self.awaits_rise
     }
 
-    /// All hosts have what was written.
+    /// A round begins during a fault, and so misses the lost hosts. Returns whether the rank must rise.
+    pub(crate) const fn ask_for_rise(&mut self) -> bool {
+        self.awaits_rise = self.is_ahead();
+        self.awaits_rise
+    }
+
+    pub(crate) const fn on_risen(&mut self) {
+        self.awaits_rise = false;
+    }
+
+    /// All connected hosts have what was written.
     pub(crate) const fn on_shared(&mut self) {
         self.is_ahead &= self.is_queued;
     }

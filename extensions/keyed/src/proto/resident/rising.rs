@@ -6,6 +6,10 @@
 //! A change before the fault counts too if a host may lack it, because a partition begins seconds before it is noticed. It
 //! belongs to the state, and so outlasts a crash or a move of the instance that has made it.
 //!
+//! A shard moves with one rank for all its residents. If it moves during a fault, they therefore all count as changed if one has,
+//! and on the smaller side they rise no further, so that they cannot rise twice. Both can only favour the larger side. To be exact,
+//! a move would have to carry the rank from before the fault, but hosts do not agree on when a fault has begun.
+//!
 //! With checkpoints, a change is a checkpoint that differs from the last. Without them, the host cannot tell a change from a
 //! read, so every message counts, and an original always has changes that its empty copy lacks.
 //!

@@ -194,6 +194,53 @@ fn a_resident_that_moves_on_the_larger_side_wins_only_if_it_has_changed() {
     }
 }
 
+/// Sequence: during a partition, a host of the larger side shuts down, and a busy resident confirms its first change meanwhile.
+/// After the longer work, its shard has already moved.
+// promise: residents.changes
+#[test]
+fn a_change_of_the_larger_side_counts_although_its_shard_is_moving() {
+    for work in [ms(150), secs(2)] {
+        seeds(1).run(async |world| {
+            let [a, b, c, d] = cluster(&world, Plan::Quiet).await?;
+            let id = ids_on(&d).await?.remove(0);
+            Absence::Partition.begin(&world, &[&a, &b, &d], &[&c]).await;
+            let added = scores(&d).get(&id).add_after(work, 7).into_future();
+            let stopped = async {
+                sleep(ms(20)).await;
+                d.shutdown().await;
+            };
+            assert_eq!(tokio::join!(biased; added, stopped).0?, Ok(12));
+
+            assert_eq!(scores(&c).get(&id).add(1000).await??, 1005);
+            world.heal();
+            wait(20).await;
+            assert_eq!(scores(&c).get(&id).read().await?, 12);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_host_that_resumes_does_not_make_the_smaller_side_larger() {
+    seeds(1).run(async |world| {
+        let [a, b, c, d, e] = cluster(&world, Plan::Quiet).await?;
+        Absence::Partition.begin(&world, &[&a, &b, &c], &[&d, &e]).await;
+        add_to_all(&a, 7).await?;
+        for host in [&d, &e] {
+            add_to_all(host, 1000).await?;
+            host.evacuate_keys().await?;
+            host.resume_keys();
+            wait(1).await;
+        }
+        add_to_all(&d, 1000).await?;
+
+        world.heal();
+        wait(20).await;
+        assert_eq!(read_all(&d).await?, [12; TOTAL]);
+        Ok(())
+    });
+}
+
 // promise: residents.checkpoint
 #[test]
 fn a_former_host_does_not_confirm_a_checkpoint() {

@@ -11,7 +11,7 @@ use starlings_testing::World;
 use tokio::time::sleep;
 
 use super::cluster::{
-    KIND, host, host_all, keys, rebalance, start, start_patient, start_voters, stats, workers,
+    KIND, Load, host, host_all, keys, rebalance, start, start_patient, start_voters, stats, workers,
 };
 use super::worker::{Setup, Worker};
 
@@ -77,6 +77,24 @@ fn a_former_host_does_not_confirm_a_keep() {
         workers(&a).keep("0").await.unwrap();
         world.pause(&b);
         assert_eq!(workers(&a).keep("1").await, Err(KeyedError::Unconfirmed));
+    });
+}
+
+#[test]
+fn a_keep_succeeds_while_the_second_host_leaves() {
+    simulate(async |world| {
+        let [a, b] = start(&world, ["a", "b"]).await;
+        host_all(&world, &[&a, &b], short_lived()).await;
+        world.delay(&a, &b, ms(10)..=ms(10));
+
+        let mut load = Load::default();
+        load.add(&world, async move |key| {
+            workers(&a).keep(&key.to_string()).await.unwrap();
+            sleep(ms(1)).await;
+        });
+        sleep(ms(105)).await;
+        b.shutdown().await;
+        load.stop().await;
     });
 }
 
