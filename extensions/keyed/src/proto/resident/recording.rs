@@ -22,13 +22,13 @@ pub(crate) struct Recording {
     /// Whether a host may lack `state`.
     is_ahead: bool,
     /// Whether `state` has changed during a fault, and the rank has yet to rise for that. It cannot while the shard is moving.
-    awaits_rise: bool,
+    needs_rise: bool,
 }
 
 impl Recording {
     /// Takes the state from which the instance starts, and whether a host may lack that.
     pub(crate) const fn new(origin: Origin, state: Option<Encoded>, is_ahead: bool) -> Self {
-        Self { origin, state, is_queued: false, is_refused: false, is_ahead, awaits_rise: false }
+        Self { origin, state, is_queued: false, is_refused: false, is_ahead, needs_rise: false }
     }
 
     pub(crate) const fn origin(&self) -> Origin {
@@ -40,17 +40,17 @@ impl Recording {
     }
 
     pub(crate) const fn is_ahead(&self) -> bool {
-        self.is_ahead || self.awaits_rise
+        self.is_ahead || self.needs_rise
     }
 
     /// A round begins during a fault, and so misses the lost hosts. Returns whether the rank must rise.
     pub(crate) const fn ask_for_rise(&mut self) -> bool {
-        self.awaits_rise = self.is_ahead();
-        self.awaits_rise
+        self.needs_rise = self.is_ahead();
+        self.needs_rise
     }
 
     pub(crate) const fn on_risen(&mut self) {
-        self.awaits_rise = false;
+        self.needs_rise = false;
     }
 
     /// All connected hosts have what was written.
