@@ -63,6 +63,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     builder.start().await
 }

@@ -65,7 +65,7 @@ async fn load(redis: &MultiplexedConnection, key: &str) -> redis::RedisResult<u3
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     builder.start().await
 }
 

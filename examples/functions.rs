@@ -55,7 +55,7 @@ impl Desk {
 }
 
 async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     Ok(builder.function(total).function(whereabouts).function(slow).start().await?)
 }
 

@@ -39,8 +39,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 /// Starts a node and connects it to the others, so that it knows their cluster names.
 async fn start(name: &str, others: &[Node]) -> Result<Node, Box<dyn std::error::Error>> {
-    let node =
-        Node::builder(name).listen("127.0.0.1:0").cookie("an example secret").start().await?;
+    let node = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await?;
     for other in others {
         node.connect_to(other.name()).at(other.address().ok_or("not listening")?).await?;
     }

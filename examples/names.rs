@@ -48,5 +48,5 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
-    Node::builder(name).listen("127.0.0.1:0").cookie("an example secret").start().await
+    Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await
 }

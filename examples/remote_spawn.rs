@@ -21,7 +21,7 @@ impl Greeter {
 }
 
 async fn start(name: &str) -> Result<Node, Box<dyn std::error::Error>> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     Ok(builder.spawnable::<Greeter>().start().await?)
 }
 

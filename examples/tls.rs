@@ -60,7 +60,7 @@ impl Drop for Authority<'_> {
 }
 
 async fn start(name: &str, credentials: Credentials) -> Result<Node, Failure> {
-    let builder = Node::builder(name).pipe(TlsPipe::new(credentials)).cookie("an example secret");
+    let builder = Node::builder(name).pipe(TlsPipe::new(credentials)).cookie("example cookie");
     Ok(builder.listen("127.0.0.1:0").start().await?)
 }
 

@@ -17,7 +17,7 @@ use crate::ledger::{ACCOUNTS, Ledger, Transfer, VOTERS};
 pub(crate) type Answer = (u64, bool);
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     builder.port_mapper(None).full_mesh(false)
 }
 

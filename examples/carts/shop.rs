@@ -42,7 +42,7 @@ impl Cart {
 }
 
 pub(crate) fn builder(name: &str) -> NodeBuilder {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     builder.port_mapper(None)
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use starlings::prelude::*;
 
-pub(crate) const COOKIE: &str = "an example secret";
+pub(crate) const COOKIE: &str = "example cookie";
 
 /// Only the hosts implement this.
 pub(crate) trait Engine: Send + Sync {

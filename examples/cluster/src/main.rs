@@ -18,7 +18,7 @@ const SOON: std::time::Duration = std::time::Duration::from_secs(10);
 async fn main() -> Result<(), Error> {
     let name = std::env::args().nth(1);
     let builder = Node::builder(name.as_deref().unwrap_or("one@localhost"));
-    let builder = builder.listen("127.0.0.1:0").cookie("an example secret");
+    let builder = builder.listen("127.0.0.1:0").cookie("example cookie");
     let node = builder.spawnable::<Worker>().start().await?;
     if name.is_some() {
         // This is one of the two child processes. It prints its address, and the first process controls it remotely.

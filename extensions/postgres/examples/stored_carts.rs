@@ -36,7 +36,7 @@ impl Cart {
 }
 
 async fn builder(name: &str, url: Option<&str>) -> Outcome<NodeBuilder> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("an example secret");
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie");
     let Some(url) = url else {
         let voters = TablesConfig::voters(["a@localhost", "b@localhost", "c@localhost"]);
         return Ok(builder.tables(voters.in_memory()).discover("machine:"));
