@@ -220,8 +220,8 @@ fn explain(type_name: &str, refused: &Refused) -> String {
     }
     format!(
         "the value cannot be read as `{type_name}`: {refused}; it was stored without field and \
-         variant names: read it with the type that wrote it, and write it again on a node with \
-         `named_values()`, which is the default"
+         variant names: read it with the type that wrote it, and write it again on a node that is \
+         built without `positional_values()`"
     )
 }
 

@@ -30,7 +30,7 @@ use crate::store::StoredJob;
 /// The parameters of a job's function: a [`Job`], and up to four others.
 ///
 /// A stored argument goes to the parameter that has its name, so parameters may be reordered. An argument whose name is gone goes
-/// to the parameter at its position if that one is new, and is otherwise ignored, which needs `named_values`. A parameter without
+/// to the parameter at its position if that one is new, and is otherwise ignored, which needs named values. A parameter without
 /// an argument must be an `Option`, and is `None`. Leading underscores are not part of a name.
 ///
 /// So removing one parameter and adding another in its place counts as a renaming, and adding it elsewhere fails the attempt.

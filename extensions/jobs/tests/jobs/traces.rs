@@ -41,7 +41,7 @@ fn with_traces(test: impl AsyncFn(Node) -> Fallible) {
     simulate(async |world| {
         let startup = async |builder: NodeBuilder| -> Fallible<Node> {
             let tables = TablesConfig::voters(["a@test"]).stored_in("tables");
-            let node = builder.named_values().tables(tables).start().await?;
+            let node = builder.tables(tables).start().await?;
             node.tables().ready().await?;
             Ok(node)
         };

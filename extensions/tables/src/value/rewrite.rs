@@ -85,7 +85,8 @@ struct Batch {
 impl Rewrite<'_> {
     pub(crate) async fn run(&self, mut span: Span) -> Result<usize, TableError> {
         if !self.tables.node().has_named_values() {
-            let why = "to rewrite stored values, the node must have `named_values()`, and not `positional_values()`";
+            let why =
+                "to rewrite stored values, the node must be built without `positional_values()`";
             return Err(TableError::BadValue(why.to_owned()));
         }
         self.tables.fresh_view().await?;

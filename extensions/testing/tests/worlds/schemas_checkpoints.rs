@@ -34,7 +34,7 @@ impl Import {
 }
 
 fn residents() -> Schemas {
-    Schemas::of(&builder().named_values()).residents::<Import>("imports")
+    Schemas::of(&builder()).residents::<Import>("imports")
 }
 
 /// The file has format 2, so its method also gains a definition.

@@ -44,7 +44,7 @@ const GOLDEN: &str = include_str!("schemas_file/golden.lock");
 const PATH_VARIABLE: &str = "SCHEMAS_TEST_PATH";
 
 fn schemas() -> Schemas {
-    Schemas::of(&builder().named_values().spawnable::<Till>()).table::<u64, Order>("orders")
+    Schemas::of(&builder().spawnable::<Till>()).table::<u64, Order>("orders")
 }
 
 /// The error for a lock file with this content, which `accept` must not overwrite.
@@ -166,7 +166,7 @@ fn check_fails_until_the_environment_accepts_the_changes() {
     assert!(check(&path, "").unwrap_err().contains("does not exist"));
     assert!(check(&path, "yes").unwrap_err().contains("must be `accept` or unset, but is \"yes\""));
 
-    Schemas::of(&builder().named_values()).table::<u32, Order>("orders").accept(&path).unwrap();
+    Schemas::of(&builder()).table::<u32, Order>("orders").accept(&path).unwrap();
     let report = check(&path, "").unwrap_err();
     assert!(
         report.contains("breaks the upgrade:\n  table orders, key: u32 became u64"),

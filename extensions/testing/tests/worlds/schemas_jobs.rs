@@ -13,7 +13,7 @@ macro_rules! job {
         async fn refund(_job: Job, $($name: $type),*) -> Result<(), std::fmt::Error> {
             Ok(())
         }
-        Schemas::of(&builder().named_values()).job(refund)
+        Schemas::of(&builder()).job(refund)
     }};
 }
 

@@ -65,7 +65,7 @@ impl Setting {
     fn builder(self) -> NodeBuilder {
         match self {
             Positional => builder().positional_values(),
-            Named => builder().named_values(),
+            Named => builder(),
         }
     }
 

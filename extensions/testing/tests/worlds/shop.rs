@@ -25,7 +25,7 @@ impl Till {
 
 pub(crate) async fn shop(builder: NodeBuilder) -> Fallible<Node> {
     let tables = TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("shop.tables");
-    let node = builder.tables(tables).named_values().start().await?;
+    let node = builder.tables(tables).start().await?;
     node.ready().await;
     node.tables().ready().await?;
     Supervisor::one_for_one().child(spec::<Till>(()).cluster_name("till")).start(&node).await?;

@@ -141,7 +141,7 @@ impl Cluster {
 }
 
 fn builder(network: &MemoryNetwork, name: &str) -> starlings::NodeBuilder {
-    let builder = Node::builder(&format!("{name}@h")).cookie("addresses").named_values();
+    let builder = Node::builder(&format!("{name}@h")).cookie("addresses");
     let builder = builder.listen(format!("memory:{name}")).pipe(network.pipe(name));
     builder.without_own_threads().port_mapper(None)
 }

@@ -177,7 +177,7 @@ pub(crate) async fn start_with<const N: usize>(
     let (own, shared) = (world.clone(), Arc::<Outside>::default());
     let startup = async move |builder: NodeBuilder| {
         let builder = with_store(builder, store, &own).provide(Arc::clone(&shared));
-        let node = builder.named_values().start().await?;
+        let node = builder.start().await?;
         node.ready().await;
         let tree =
             children().into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));

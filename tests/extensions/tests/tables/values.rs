@@ -67,7 +67,7 @@ async fn positional() -> Node {
         .unwrap()
 }
 
-/// Three voters, of which only the last has `named_values`.
+/// Three voters, of which only the last stores named values.
 async fn mixed(world: &World) -> [Node; 3] {
     let [a, b] = world
         .start(["a@h", "b@h"], async |it| {
@@ -76,9 +76,7 @@ async fn mixed(world: &World) -> [Node; 3] {
         .await
         .unwrap();
     let [c] = world
-        .start(["c@h"], async |it| {
-            it.tables(TablesConfig::voters(LIST).in_memory()).named_values().start().await
-        })
+        .start(["c@h"], async |it| it.tables(TablesConfig::voters(LIST).in_memory()).start().await)
         .await
         .unwrap();
     until_all_voters_up(&world.nodes()).await;
@@ -107,7 +105,7 @@ async fn a_row_with_names_is_read_after_its_type_has_changed() {
 async fn a_row_without_names_is_refused_after_its_type_has_changed() {
     let node = positional().await;
     table(&node).await.put(&7, &Status::Paid).await.unwrap();
-    let parts = ["row 7 of table `orders`", "`Status::Paid`", "named_values()"];
+    let parts = ["row 7 of table `orders`", "`Status::Paid`", "positional_values()"];
     assert_bad_value(table::<later::Status>(&node).await.get(&7), &parts);
     assert_eq!(table(&node).await.get(&7).unwrap(), Some(Status::Paid), "the row is intact");
 }
@@ -170,7 +168,7 @@ fn a_rewrite_lets_the_type_of_old_rows_change() {
             plain.transaction(|tx| (0..300).try_for_each(|key| tx.put(&old, &key, &paid(1))));
         fill.await.unwrap();
         assert_eq!(old.snapshot().unwrap().stats().rows_without_names, 300);
-        assert_bad_value(old.rewrite().await, &["named_values()"]);
+        assert_bad_value(old.rewrite().await, &["positional_values()"]);
 
         assert_eq!(new.rewrite().await.unwrap(), 300);
         assert_eq!(new.rewrite().await.unwrap(), 0);
@@ -311,7 +309,7 @@ async fn a_state_is_saved_only_if_the_next_instance_can_load_it() {
 }
 
 /// Goal: a program with positional values may save a type that it has not loaded, because it may load a new type
-/// only after the old one has failed. A program with `named_values` may not.
+/// only after the old one has failed. A program with named values may not.
 #[tokio::test(start_paused = true)]
 async fn a_state_of_a_type_that_was_not_loaded_is_refused_only_with_named_values() {
     let (plain, named) = (positional().await, named().await);
@@ -335,7 +333,7 @@ fn a_rewrite_lets_the_type_of_saved_states_change_while_their_actors_run() {
             desks.via(key).call(|desk| desk.pay(6)).await.unwrap().unwrap();
         }
         let refused = singleton.later_cents().await.unwrap().unwrap_err();
-        assert!(refused.contains("`desk`") && refused.contains("named_values()"), "{refused}");
+        assert!(refused.contains("`desk`") && refused.contains("positional_values()"), "{refused}");
 
         assert_eq!(tables.rewrite_keyed_states::<Order>("desk").await.unwrap(), 0);
         assert_bad_value(
@@ -370,6 +368,9 @@ async fn caches_and_handoffs_follow_the_setting() {
     let cache = node.open_cache("orders").await.unwrap();
     cache.put("pair", &(Status::Paid, Status::Paid)).unwrap();
     let refused = cache.get::<(Status, later::Status)>("pair").unwrap_err().to_string();
-    assert!(refused.contains("`Status::Paid`") && refused.contains("named_values()"), "{refused}");
+    assert!(
+        refused.contains("`Status::Paid`") && refused.contains("positional_values()"),
+        "{refused}"
+    );
     assert!(desk(&node).await.hand_on_document().await.unwrap());
 }

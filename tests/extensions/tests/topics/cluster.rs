@@ -78,8 +78,7 @@ fn with_named_values_an_event_can_gain_a_field() {
         amount: u8,
     }
     seeds(1).run(async |world| {
-        let named = async |builder: starlings::NodeBuilder| plain(builder.named_values()).await;
-        let [a, b] = world.start(["a", "b"], named).await?;
+        let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<New>("t")?.subscribe()?;
         events.ready().await;
         b.topic("t")?.publish(Old { amount: 7 })?;

@@ -35,7 +35,7 @@ impl Clerk {
     }
 }
 
-// promise: value.evolves: A value that was stored with `named_values`, or converted by `rewrite`, can still be read
+// promise: value.evolves: A value that was stored with its names, or converted by `rewrite`, can still be read
 // after these changes to its type: adding optional fields, removing or reordering fields, inserting variants, and
 // widening numbers.
 #[tokio::test(flavor = "multi_thread")]

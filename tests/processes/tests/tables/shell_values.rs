@@ -22,7 +22,7 @@ struct Order {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shell_shows_a_cached_value_with_names_and_keeps_its_type() {
     let mut shell = Shell::start("shell@localhost");
-    let builder = Node::builder("service@localhost").cookie(COOKIE).named_values();
+    let builder = Node::builder("service@localhost").cookie(COOKIE);
     let node = builder.keep_connected("shell@localhost", &shell.address).start().await.unwrap();
     let cache = node.open_cache("c").await.unwrap();
     cache.put("order", &Order { status: Status::Paid, cents: 5 }).unwrap();

@@ -75,7 +75,7 @@ fn refusals<T: DeserializeOwned + Debug>() -> usize {
 // promise: value.variants: After the variants of an enum were inserted, removed or reordered, reading a row, a saved
 // state or any value that was stored with its names either returns the variant that was written or fails with
 // `BadValue`, apart from the undetected changes of stored values. Cache entries and handoff values without
-// `named_values` are checked only in part.
+// names are checked only in part.
 #[test]
 fn no_variant_is_read_as_another_after_the_enum_has_changed() {
     assert!(refusals::<Prepended>() > 0);
@@ -111,7 +111,10 @@ fn the_last_of_many_variants_is_checked_too() {
     let mut many = vec![Stored::Open; 1000];
     many.push(Stored::Paid);
     let refused = read::<Vec<Inserted>>(&many).unwrap_err();
-    assert!(refused.contains("`Status::Paid`") && refused.contains("named_values()"), "{refused}");
+    assert!(
+        refused.contains("`Status::Paid`") && refused.contains("positional_values()"),
+        "{refused}"
+    );
 }
 
 #[test]

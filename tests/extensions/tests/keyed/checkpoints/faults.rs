@@ -34,7 +34,7 @@ fn checkpoints_survive_killed_actors() {
 fn a_checkpoint_survives_the_exit_of_a_linked_actor_on_a_stopping_node() {
     seeds(1).run(async |world| {
         let [a] = cluster(&world, Plan::Quiet).await?;
-        let [b] = world.start(["b"], async |builder| builder.named_values().start().await).await?;
+        let [b] = world.start(["b"], async |builder| builder.start().await).await?;
         b.ready().await;
         let worker = Supervisor::one_for_one().start(&b).await?;
         scores(&a).get("s0").link_to(worker.into()).await?;

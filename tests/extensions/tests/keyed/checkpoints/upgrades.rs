@@ -167,7 +167,7 @@ fn the_declaration_can_be_rolled_back_and_leaves_no_keys() {
 fn the_schema_lock_judges_the_type_of_a_checkpoint() -> Fallible {
     let folder = tempfile::tempdir()?;
     let lock = folder.path().join("schemas.lock");
-    let schemas = || Schemas::of(&Node::builder("a@localhost").named_values());
+    let schemas = || Schemas::of(&Node::builder("a@localhost"));
     schemas().checkpoints::<State>("scores").accept(&lock)?;
     assert!(schemas().checkpoints::<State>("scores").compare(&lock)?.is_empty());
 

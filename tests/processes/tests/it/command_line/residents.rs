@@ -31,7 +31,7 @@ impl Match {
 }
 
 async fn host(name: &str) -> Node {
-    let builder = Node::builder(name).listen("127.0.0.1:0").cookie(COOKIE).named_values();
+    let builder = Node::builder(name).listen("127.0.0.1:0").cookie(COOKIE);
     builder.port_mapper(None).start().await.unwrap()
 }
 
