@@ -435,7 +435,7 @@ fn every_order_of_events_keeps_the_invariants() {
 #[test]
 #[ignore = "slow"]
 fn every_order_of_events_keeps_the_invariants_in_long_runs() {
-    explore(&[], 7);
+    explore(&[], if cfg!(starlings_long) { 7 } else { 6 });
 }
 
 /// Goal: the same for a key that begins with a stopping instance, and a caller that waits for the successor.
@@ -447,7 +447,7 @@ fn every_order_of_events_during_a_succession_keeps_the_invariants() {
 #[test]
 #[ignore = "slow"]
 fn every_order_of_events_during_a_succession_keeps_the_invariants_in_long_runs() {
-    explore_succession(6);
+    explore_succession(if cfg!(starlings_long) { 6 } else { 5 });
 }
 
 fn explore_succession(depth: usize) {

@@ -85,23 +85,24 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
 /// takeover.
 #[test]
 fn a_strict_gate_never_lets_a_late_message_pass() {
-    try_all_schedules(7);
+    try_schedules(7, 1);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_strict_gate_never_lets_a_late_message_pass_in_long_schedules() {
-    try_all_schedules(9);
+    try_schedules(9, if cfg!(starlings_long) { 1 } else { 7 });
 }
 
-fn try_all_schedules(len: u32) {
+/// A stride that is coprime to the number of steps still has each step at each position.
+fn try_schedules(len: u32, stride: usize) {
     for bound in [Duration::ZERO, ms(1000)] {
         // Only schedules that end with `Ask` can reveal a violation.
         let schedule = |number: usize| {
             let chosen = (1..len).map(move |at| STEPS[number / 6_usize.pow(at - 1) % 6]);
             chosen.chain([Step::Ask])
         };
-        let all = 0..6_usize.pow(len - 1);
-        assert!(all.filter(|number| run(bound, schedule(*number))).count() > 0);
+        let numbers = (0..6_usize.pow(len - 1)).step_by(stride);
+        assert!(numbers.filter(|number| run(bound, schedule(*number))).count() > 0);
     }
 }

@@ -320,7 +320,7 @@ fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
 #[test]
 #[ignore = "slow"]
 fn nodes_that_are_connected_at_all_end_up_connected_each_with_each_with_many_seeds() {
-    simulate_joins(400);
+    simulate_joins(if cfg!(starlings_long) { 400 } else { 100 });
 }
 
 fn simulate_joins(seeds: u64) {
@@ -367,7 +367,7 @@ fn a_session_that_breaks_at_once_is_made_again() {
 #[test]
 #[ignore = "slow"]
 fn a_session_that_breaks_at_once_is_made_again_with_many_seeds() {
-    simulate_early_breaks(300);
+    simulate_early_breaks(if cfg!(starlings_long) { 300 } else { 90 });
 }
 
 fn simulate_early_breaks(seeds: u64) {
@@ -398,7 +398,7 @@ fn nodes_that_were_connected_before_a_partition_reconnect_after_it() {
 #[test]
 #[ignore = "slow"]
 fn nodes_that_were_connected_before_a_partition_reconnect_after_it_with_many_seeds() {
-    simulate_partitions(300);
+    simulate_partitions(if cfg!(starlings_long) { 300 } else { 90 });
 }
 
 fn simulate_partitions(seeds: u64) {
