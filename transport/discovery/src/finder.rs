@@ -137,6 +137,7 @@ struct Finder {
     polls: OrdMap<TaskRef, usize>,
     probes: OrdMap<TaskRef, String>,
     /// The addresses that had been found when gossip was last given seeds.
+    #[cfg(feature = "gossip")]
     joined: OrdSet<String>,
     timeout: Option<Timeout>,
     has_warned_of_ipv6: bool,
@@ -147,9 +148,15 @@ impl Finder {
     fn init(discovery: Arc<Discovery>, cx: &mut Cx<Self>) -> Self {
         let state = State::new(cx.node().name().clone(), discovery.strategies.len());
         *discovery.state.lock() = state;
-        let (polls, probes, joined) = Default::default();
-        let mut finder =
-            Self { discovery, polls, probes, joined, timeout: None, has_warned_of_ipv6: false };
+        let mut finder = Self {
+            discovery,
+            polls: OrdMap::new(),
+            probes: OrdMap::new(),
+            #[cfg(feature = "gossip")]
+            joined: OrdSet::new(),
+            timeout: None,
+            has_warned_of_ipv6: false,
+        };
         cx.monitor_nodes();
         finder.handle(Input::Elapsed, cx);
         finder
@@ -177,6 +184,7 @@ impl Finder {
             }
         }
         self.handle(input, cx);
+        #[cfg(feature = "gossip")]
         if self.discovery.transport.has_gossip() {
             self.join();
         }
@@ -266,6 +274,7 @@ impl Finder {
     }
 
     /// Passes newly found addresses to gossip as seeds, since reaching one member is enough to join.
+    #[cfg(feature = "gossip")]
     fn join(&mut self) {
         let found = self.found_addresses();
         let transport = &self.discovery.transport;

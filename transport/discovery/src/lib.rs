@@ -21,6 +21,7 @@ pub mod internal;
 
 mod proto;
 
+#[cfg(feature = "gossip")]
 mod contacts;
 mod finder;
 #[cfg(starlings_fuzz)]

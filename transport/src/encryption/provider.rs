@@ -33,7 +33,7 @@ use rustls::{
 };
 
 /// AES-128 is as strong as the key exchange, and faster than AES-256.
-static SUITE: Tls13CipherSuite = Tls13CipherSuite {
+const SUITE: &Tls13CipherSuite = &Tls13CipherSuite {
     common: CipherSuiteCommon {
         suite: CipherSuite::TLS13_AES_128_GCM_SHA256,
         hash_provider: &Ring,
@@ -47,7 +47,7 @@ static SUITE: Tls13CipherSuite = Tls13CipherSuite {
 
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
-        cipher_suites: vec![SupportedCipherSuite::Tls13(&SUITE)],
+        cipher_suites: vec![SupportedCipherSuite::Tls13(SUITE)],
         kx_groups: vec![&Ring],
         signature_verification_algorithms: WebPkiSupportedAlgorithms {
             all: &[&Ring],
@@ -189,7 +189,11 @@ impl MessageEncrypter for TrafficKey {
         sealed.map_err(|_| Error::EncryptError)?;
 
         // Every encrypted record of TLS 1.3 shows this type and version.
-        Ok(OutboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, record))
+        Ok(OutboundOpaqueMessage::new(
+            ContentType::ApplicationData,
+            ProtocolVersion::TLSv1_2,
+            record,
+        ))
     }
 
     /// The payload is followed by its content type, and by the tag.
@@ -215,7 +219,8 @@ impl MessageDecrypter for TrafficKey {
 
 impl SupportedKxGroup for Ring {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let secret = agreement::EphemeralPrivateKey::generate(&agreement::X25519, &SystemRandom::new());
+        let secret =
+            agreement::EphemeralPrivateKey::generate(&agreement::X25519, &SystemRandom::new());
         let secret = secret.map_err(|_| GetRandomFailed)?;
         let public = secret.compute_public_key().map_err(|_| GetRandomFailed)?;
         Ok(Box::new(Exchange { secret, public }))
@@ -261,7 +266,11 @@ struct NodeKey(Arc<Ed25519KeyPair>);
 
 impl SigningKey for NodeKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
-        if offered.contains(&SignatureScheme::ED25519) { Some(Box::new(self.clone())) } else { None }
+        if offered.contains(&SignatureScheme::ED25519) {
+            Some(Box::new(self.clone()))
+        } else {
+            None
+        }
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {

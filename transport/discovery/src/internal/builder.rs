@@ -7,6 +7,7 @@ use starlings_runtime::internal::forward_to;
 use starlings_transport::internal::discovery::Seal;
 
 use crate::LocalNode;
+#[cfg(feature = "gossip")]
 pub use crate::contacts::{contacts, meet_members};
 pub use crate::finder::Discovery;
 pub use crate::interfaces::is_local;

@@ -58,9 +58,11 @@ fn assert_arrives(from: &mut Connection, to: &mut Connection) {
 
 #[test]
 fn both_providers_agree_on_the_channel_and_the_data_also_after_new_keys() {
-    let pairs = [connect(provider(), provider_of_rustls()), connect(provider_of_rustls(), provider())];
+    let pairs =
+        [connect(provider(), provider_of_rustls()), connect(provider_of_rustls(), provider())];
     for [mut dialler, mut listener] in pairs {
-        let channel = |end: &Connection| end.export_keying_material([0; 32], b"test", None).unwrap();
+        let channel =
+            |end: &Connection| end.export_keying_material([0; 32], b"test", None).unwrap();
         assert_eq!(channel(&dialler), channel(&listener));
 
         for _ in 0..2 {
