@@ -1,4 +1,4 @@
-//! A sorted map and a sorted set that are cheap to compile.
+//! A sorted map, a sorted set and sorts that are cheap to compile.
 //!
 //! Starlings has sorted collections of about 200 types, and each type of `BTreeMap` compiles to several times the code of an
 //! [`OrdMap`]. The methods behave like std's methods of the same names, and the collections iterate and serialize alike.
@@ -23,12 +23,14 @@ mod map;
 mod serialization;
 mod set;
 mod small;
+mod sorting;
 
 pub use chunks::OrdMap;
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
 pub use iter::{IntoIter, IntoKeys, IntoValues, Iter, IterMut, KeyRange, Keys, Range, Values};
 pub use set::OrdSet;
 pub(crate) use small::SmallMap;
+pub use sorting::{sort, sort_by, sort_by_key};
 
 #[cfg(test)]
 mod tests;

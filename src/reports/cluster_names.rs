@@ -2,6 +2,7 @@
 
 use starlings_replication::internal::reports::RowsForServices;
 use starlings_replication::{Cell, Rows};
+use starlings_runtime::internal::ordered;
 #[cfg(feature = "tables")]
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
@@ -69,7 +70,7 @@ impl ClusterNames {
         names.extend(self.strong.iter().flat_map(|strong| strong.of(pid)));
 
         // A child with `strong_name` has its name in the registry too.
-        names.sort();
+        ordered::sort(&mut names);
         names.dedup();
         names.truncate(len_max);
         names

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use starlings_replication::{Reports, home};
+use starlings_runtime::internal::ordered;
 use starlings_runtime::internal::services::PidForServices;
 
 use super::text_cell;
@@ -33,7 +34,9 @@ pub(super) fn add(reports: &Reports) {
     reports.add("problems", PROBLEMS, async |node, mut rows| {
         let home = home(&node);
         let mut problems = node.problems();
-        problems.sort_by_key(|problem| Reverse((problem.is_lasting, problem.last_at)));
+        ordered::sort_by_key(&mut problems, |problem| {
+            Reverse((problem.is_lasting, problem.last_at))
+        });
         for problem in problems {
             let ago = problem.last_at.elapsed();
             rows.push([

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::internal::proto::batch::{self, Batch, Need};
-use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::ordered::{self, OrdMap};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{CallError, Node, NodeId, Reply};
 
@@ -125,7 +125,7 @@ pub fn local_collection(cache: &Cache, name: &str) -> Collection {
 pub fn local_keys(cache: &Cache) -> Vec<String> {
     let listed = |entry| collection_of(&entry).or_else(|| plain_key(&entry));
     let mut keys: Vec<_> = cache.iter().filter_map(listed).collect();
-    keys.sort_unstable();
+    ordered::sort(&mut keys);
     keys.dedup();
     keys
 }

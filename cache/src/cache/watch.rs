@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use starlings_replication::internal::proto::subscriptions::TooMany;
+use starlings_runtime::internal::ordered;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 
@@ -183,7 +184,7 @@ fn apply_changes(entries: &mut Vec<Entry>, changes: Changes) {
         entries.retain(|entry| !changes.contains_key(entry.key()));
         entries.extend(changes.into_values().flatten());
         // The list consists of two sorted runs, which the stable sort merges.
-        entries.sort_by(|one, other| one.key().cmp(other.key()));
+        ordered::sort_by(entries, |one, other| one.key().cmp(other.key()));
     }
 }
 

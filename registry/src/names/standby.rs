@@ -11,7 +11,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use starlings_runtime::internal::hosting::Turns;
 use starlings_runtime::internal::names::Candidacy;
-use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
+use starlings_runtime::internal::ordered::{self, OrdMap, OrdSet};
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{AnyPid, Node};
 
@@ -66,7 +66,7 @@ impl Names {
             let mut next = candidates(node, &name);
             next.retain(|(pid, _)| owner.as_ref().is_none_or(|owner| owner.node() != pid.node()));
             next.retain(|(_, standing)| *standing != Turns::FINISHED);
-            next.sort_by_key(|(pid, standing)| Reverse(weight(pid, *standing)));
+            ordered::sort_by_key(&mut next, |(pid, standing)| Reverse(weight(pid, *standing)));
             Standbys { name, owner, next: next.into_iter().map(|(pid, _)| pid).collect() }
         };
         Groups::in_scope(node, STANDBYS_SCOPE).list().into_iter().map(of).collect()

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::internal::ordered;
 use starlings_runtime::{AnyPid, CallError, Escaped};
 
 use super::batch::{self, Batch, Need};
@@ -308,7 +309,7 @@ impl Rows {
 
     fn cut(&mut self) {
         if let Some(at) = self.sort_by {
-            self.report.rows.sort_by(|one, other| other.get(at).cmp(&one.get(at)));
+            ordered::sort_by(&mut self.report.rows, |one, other| other.get(at).cmp(&one.get(at)));
         }
         self.report.rows.truncate(self.limit);
     }

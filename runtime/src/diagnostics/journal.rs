@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::node::Node;
+use crate::ordered;
 use crate::pid::AnyPid;
 
 /// The number of entries that a node keeps per topic, about 100 KB. Beyond it, the oldest entry is evicted.
@@ -182,7 +183,7 @@ impl Journal {
         for (topic, ring) in &*self.rings.lock() {
             all.extend(ring.entries.iter().rev().map(|entry| (*topic, entry.clone())));
         }
-        all.sort_by_key(|(_, entry)| std::cmp::Reverse(entry.at));
+        ordered::sort_by_key(&mut all, |(_, entry)| std::cmp::Reverse(entry.at));
         all
     }
 

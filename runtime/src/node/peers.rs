@@ -8,6 +8,7 @@ use tokio::task::coop::consume_budget;
 
 use super::Node;
 use crate::identity::{NodeId, NodeInstance};
+use crate::ordered;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{Carrier, ConnectError};
 use crate::remote::peer::Peer;
@@ -70,7 +71,7 @@ impl Node {
         // peers. This cannot be left to the dialling task, because messages sent from now on would be buffered for that
         // dial, and lost with it.
         let mut peers: Vec<_> = incarnations.map(|peer| Arc::clone(&peer)).collect();
-        peers.sort_unstable_by_key(|peer| peer.instance().incarnation);
+        ordered::sort_by_key(&mut peers, |peer| peer.instance().incarnation);
         for peer in peers {
             peer.abandon_dial(self);
         }
@@ -180,7 +181,7 @@ impl Node {
     pub(crate) fn dialled_peers(&self) -> Vec<Arc<Peer>> {
         let mut peers: Vec<_> = self.0.peers.iter().map(|peer| Arc::clone(&peer)).collect();
         peers.retain(|peer| peer.has_casts_without_session());
-        peers.sort_by(|one, other| one.instance().cmp(other.instance()));
+        ordered::sort_by(&mut peers, |one, other| one.instance().cmp(other.instance()));
         peers
     }
 

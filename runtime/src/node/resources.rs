@@ -4,7 +4,7 @@ use std::any::{Any, TypeId, type_name};
 use std::fmt;
 
 use super::Node;
-use crate::ordered::OrdMap;
+use crate::ordered::{self, OrdMap};
 
 #[derive(Default)]
 pub(super) struct Resources(OrdMap<TypeId, Resource>);
@@ -42,7 +42,7 @@ impl Resources {
 impl fmt::Debug for Resources {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut names: Vec<_> = self.0.values().map(|it| format!("`{}`", it.type_name)).collect();
-        names.sort_unstable();
+        ordered::sort(&mut names);
         f.write_str(&names.join(", "))
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::ordered::OrdMap;
+use crate::ordered::{self, OrdMap};
 use crate::remote::carrier::LaneKey;
 use crate::remote::send_options::{Class, SendOptions, Timeout};
 use crate::remote::wire::CallRef;
@@ -443,7 +443,7 @@ impl SendQueue {
 
     pub(super) fn oldest_first(&self) -> Vec<Position> {
         let mut all: Vec<_> = self.entries.keys().copied().collect();
-        all.sort_unstable_by_key(|position| position.number);
+        ordered::sort_by_key(&mut all, |position| position.number);
         all
     }
 

@@ -3,6 +3,8 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
+use starlings_runtime::internal::ordered;
+
 /// Returns the IPv4 addresses and the indexes of the IPv6 interfaces, which are needed to join multicast groups.
 pub(crate) fn interfaces() -> io::Result<(Vec<Ipv4Addr>, Vec<u32>)> {
     let mut v4 = Vec::new();
@@ -13,7 +15,7 @@ pub(crate) fn interfaces() -> io::Result<(Vec<Ipv4Addr>, Vec<u32>)> {
             IpAddr::V6(_) => v6.extend(interface.index),
         }
     }
-    v6.sort_unstable();
+    ordered::sort(&mut v6);
     v6.dedup();
     Ok((v4, v6))
 }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::internal::ordered::OrdMap;
+use starlings_runtime::internal::ordered::{self, OrdMap};
 use starlings_runtime::internal::services::{LogLimit, LogRate, RetryPolicy};
 use starlings_runtime::{
     BoxFuture, ChildSpec, Cx, ExitReason, NodeId, NodeInstance, TaskDone, actor, spec,
@@ -165,7 +165,7 @@ impl Mapper {
             Some((entry.proven(&self.seal)?, node, entry.named.address.clone()))
         });
         let mut proven: Vec<_> = proven.collect();
-        proven.sort_unstable();
+        ordered::sort(&mut proven);
         proven.into_iter().map(|(_, node, address)| (node, address)).collect()
     }
 
