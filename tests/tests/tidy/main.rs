@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+mod budget;
 mod hidden;
 mod layers;
 mod manual;
@@ -134,8 +135,8 @@ const IMPURE: &[(&str, &str)] = &[
     ("Instant::now", "time is an argument"),
     ("SystemTime", "time is an argument"),
     ("rand::", "randomness is an argument"),
-    ("HashMap", "its order differs from run to run: BTreeMap"),
-    ("HashSet", "its order differs from run to run: BTreeSet"),
+    ("HashMap", "its order differs from run to run: OrdMap"),
+    ("HashSet", "its order differs from run to run: OrdSet"),
     ("RandomState", "randomness is an argument"),
     ("DefaultHashBuilder", "randomness is an argument"),
 ];
@@ -204,7 +205,7 @@ fn proto_is_pure() {
         }
         complaints.extend(find(&path, &text, IMPURE));
         if !HASH_TABLES.contains(&&*path) {
-            complaints.extend(find(&path, &text, &[("hashbrown", "BTreeMap; see HASH_TABLES")]));
+            complaints.extend(find(&path, &text, &[("hashbrown", "OrdMap; see HASH_TABLES")]));
         }
     }
     report(&complaints);
