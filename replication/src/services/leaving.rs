@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::Node;
 use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::{BoxFuture, Node};
 use tokio::time::{Instant, timeout};
 
 use super::Services;
@@ -59,31 +59,33 @@ pub(crate) async fn leave_services(node: &Node, services: &[Arc<dyn Service>]) {
 }
 
 /// Waits until the services have nothing left to send. Returns `false` if it gives up on silent peers.
-async fn until_left(node: &Node, leaving: &[&dyn Service]) -> bool {
-    let have_left = || leaving.iter().all(|service| service.has_left());
-    let would_lose = || leaving.iter().any(|service| service.would_lose());
-    let progress = || leaving.iter().map(|service| service.taken()).fold(0, u64::wrapping_add);
+fn until_left<'a>(node: &'a Node, leaving: &'a [&'a dyn Service]) -> BoxFuture<'a, bool> {
+    Box::pin(async move {
+        let have_left = || leaving.iter().all(|service| service.has_left());
+        let would_lose = || leaving.iter().any(|service| service.would_lose());
+        let progress = || leaving.iter().map(|service| service.taken()).fold(0, u64::wrapping_add);
 
-    while !have_left() {
-        let before = progress();
-        let is_answered = || have_left() || progress() != before;
-        if until_answered(node, is_answered).await {
-            continue;
-        }
-
-        // The peers are silent. While data would be lost, wait for as long as the shutdown allows.
-        let give_up_at = || {
-            if is_answered() || !would_lose() {
-                return Some(Instant::now());
+        while !have_left() {
+            let before = progress();
+            let is_answered = || have_left() || progress() != before;
+            if until_answered(node, is_answered).await {
+                continue;
             }
-            Some(Instant::now() + node.time_to_kill()?.saturating_sub(ENDING_TIME))
-        };
-        node.state_waiters().until_due(give_up_at).await;
-        if !is_answered() {
-            return false;
+
+            // The peers are silent. While data would be lost, wait for as long as the shutdown allows.
+            let give_up_at = || {
+                if is_answered() || !would_lose() {
+                    return Some(Instant::now());
+                }
+                Some(Instant::now() + node.time_to_kill()?.saturating_sub(ENDING_TIME))
+            };
+            node.state_waiters().until_due(give_up_at).await;
+            if !is_answered() {
+                return false;
+            }
         }
-    }
-    true
+        true
+    })
 }
 
 /// Waits until the peers have answered. Returns `false` if they are silent for [`SILENCE_MAX`].
