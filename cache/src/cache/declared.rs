@@ -1,24 +1,21 @@
 //! Opens a cache that a node's builder has declared, as a step in the start of the node's own services.
 
-use starlings_runtime::{ChildSpec, Cx, ExitReason, actor, spec};
+use starlings_replication::internal::services::step_child;
+use starlings_runtime::{ChildSpec, ExitReason, Node};
 
 use super::OpenCaches as _;
 
 /// Returns a child that opens a cache, so that its later siblings start only once the cache is open.
 #[must_use]
 pub fn opening_child(name: &str) -> ChildSpec {
-    spec::<Opener>(name.to_owned()).id(format!("open-cache/{name}")).temporary()
+    let id = format!("open-cache/{name}");
+    let name = name.to_owned();
+    step_child(move |node| Box::pin(open(node, name.clone()))).id(id).temporary()
 }
 
-#[derive(Debug)]
-struct Opener;
-
-#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
-impl Opener {
-    async fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
-        // No peer is admitted before the node's services have started.
-        cx.node().open_cache(&name).without_waiting().await?;
-        // The child declines to start, so its supervisor leaves it out.
-        Err(ExitReason::Normal)
-    }
+async fn open(node: Node, name: String) -> Result<(), ExitReason> {
+    // No peer is admitted before the node's services have started.
+    node.open_cache(&name).without_waiting().await?;
+    // The child declines to start, so its supervisor leaves it out.
+    Err(ExitReason::Normal)
 }

@@ -11,17 +11,17 @@
 //! stopped, any number of times: reads and writes continue, and replication and saving catch up afterwards. The supervisor
 //! never gives up, because one failing cache would then stop the actors of all others; delays limit the restarts instead.
 
+use std::future::ready;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::Service;
-use starlings_replication::internal::services::detached_child;
+use starlings_replication::internal::services::{detached_child, step_child};
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{Lasting, NodeForServices, Problem, RetryPolicy};
 use starlings_runtime::{
-    ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor, SupervisorSpec,
-    actor, spec,
+    ChildError, ChildSpec, ExitReason, Node, Pid, StartChildError, Supervisor, SupervisorSpec,
 };
 
 use super::CacheError;
@@ -48,11 +48,15 @@ struct Supervised {
 /// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
 #[must_use]
 pub(super) fn children() -> ChildSpec {
-    let custodian = spec::<Custodian>(()).id("custodian");
+    let custodian = step_child(|node| {
+        restore_all(&node);
+        Box::pin(ready(Ok(())))
+    });
+
     // Giving up on one cache would stop all others, so delays limit the restarts instead.
     let supervisor =
         SupervisorSpec::one_for_one().intensity(usize::MAX, RetryPolicy::TRANSIENT.max);
-    supervisor.name(SUPERVISOR).child(custodian).into_child("caches")
+    supervisor.name(SUPERVISOR).child(custodian.id("custodian")).into_child("caches")
 }
 
 /// Starts the actors of a cache, and keeps them running until [`stop`]. After an error, none of them runs.
@@ -153,20 +157,12 @@ async fn restore(node: Node, name: String) {
 }
 
 /// Restores the actors of all caches when their supervisor starts.
-#[derive(Debug)]
-struct Custodian;
-
-#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
-impl Custodian {
-    fn init(cx: &mut Cx<Self>) -> Self {
-        let node = cx.node();
-        let supervised = node.extension(Supervised::default);
-        let names: Vec<_> = supervised.caches.lock().keys().cloned().collect();
-        if let Some(restore) = supervised.restore.get() {
-            for name in names {
-                restore(node, name);
-            }
+fn restore_all(node: &Node) {
+    let supervised = node.extension(Supervised::default);
+    let names: Vec<_> = supervised.caches.lock().keys().cloned().collect();
+    if let Some(restore) = supervised.restore.get() {
+        for name in names {
+            restore(node, name);
         }
-        Self
     }
 }

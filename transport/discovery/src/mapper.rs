@@ -19,11 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_replication::internal::services::task_child;
 use starlings_runtime::internal::ordered::{self, OrdMap};
 use starlings_runtime::internal::services::{LogLimit, LogRate, RetryPolicy};
-use starlings_runtime::{
-    BoxFuture, ChildSpec, Cx, ExitReason, NodeId, NodeInstance, TaskDone, actor, spec,
-};
+use starlings_runtime::{BoxFuture, ChildSpec, NodeId, NodeInstance};
 use starlings_transport::internal::discovery::{Locate, Seal};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs, lookup_host};
@@ -127,7 +126,9 @@ impl Mapper {
     pub fn child(self: &Arc<Self>) -> Option<ChildSpec> {
         self.address.as_ref()?;
         let backoff = RetryPolicy::BACKGROUND.backoff();
-        Some(spec::<Registrar>(Arc::clone(self)).id("port-mapper").backoff(backoff))
+        let mapper = Arc::clone(self);
+        let registrar = task_child(move || Box::pin(Arc::clone(&mapper).drive()));
+        Some(registrar.id("port-mapper").backoff(backoff))
     }
 
     fn me(&self) -> Option<Entry> {
@@ -248,20 +249,25 @@ impl Mapper {
     }
 
     /// Serves all names at an endpoint, or registers with the node that does. Never returns.
-    async fn drive_endpoint(&self, endpoint: &Endpoint, me: &Entry) {
-        let is_reserve = std::ptr::eq(endpoint, &self.reserve);
-        let policy = RetryPolicy::REGISTER;
-        let mut pause = policy.first;
-        loop {
-            let start = Instant::now();
-            if let Err(error) = self.serve_or_register(endpoint, is_reserve, me).await {
-                tracing::debug!(%error, place = %endpoint.address, "cannot reach the port mapper");
+    fn drive_endpoint<'a>(&'a self, endpoint: &'a Endpoint, me: &'a Entry) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let is_reserve = std::ptr::eq(endpoint, &self.reserve);
+            let policy = RetryPolicy::REGISTER;
+            let mut pause = policy.first;
+            loop {
+                let start = Instant::now();
+                if let Err(error) = self.serve_or_register(endpoint, is_reserve, me).await {
+                    tracing::debug!(%error, place = %endpoint.address, "cannot reach the port mapper");
+                }
+                *endpoint.known_since.lock() = None;
+                pause = if start.elapsed() > policy.max {
+                    policy.first
+                } else {
+                    policy.pause_after(pause)
+                };
+                sleep(pause).await;
             }
-            *endpoint.known_since.lock() = None;
-            pause =
-                if start.elapsed() > policy.max { policy.first } else { policy.pause_after(pause) };
-            sleep(pause).await;
-        }
+        })
     }
 
     async fn serve_or_register(
@@ -407,30 +413,15 @@ async fn entries_at(address: SocketAddr) -> io::Result<Vec<Entry>> {
 }
 
 /// Sends a request, and returns the answer with the open connection.
-async fn ask(address: SocketAddr, request: &Request) -> io::Result<(Answer, TcpStream)> {
-    let asked = async {
-        let mut stream = TcpStream::connect(address).await?;
-        send(&mut stream, request).await?;
-        Ok((receive(&mut stream, ANSWER_BYTES_MAX).await?, stream))
-    };
-    timeout(ANSWER_MAX, asked).await?
-}
-
-/// The actor that drives a node's [`Mapper`].
-#[derive(Debug)]
-struct Registrar;
-
-#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
-impl Registrar {
-    fn init(mapper: Arc<Mapper>, cx: &mut Cx<Self>) -> Self {
-        cx.task(mapper.drive());
-        Self
-    }
-
-    #[info]
-    fn done(&mut self, done: TaskDone<()>, cx: &mut Cx<Self>) {
-        cx.stop(done.result.err().unwrap_or(ExitReason::Normal));
-    }
+fn ask(address: SocketAddr, request: &Request) -> BoxFuture<'_, io::Result<(Answer, TcpStream)>> {
+    Box::pin(async move {
+        let asked = async {
+            let mut stream = TcpStream::connect(address).await?;
+            send(&mut stream, request).await?;
+            Ok((receive(&mut stream, ANSWER_BYTES_MAX).await?, stream))
+        };
+        timeout(ANSWER_MAX, asked).await?
+    })
 }
 
 #[cfg(test)]
