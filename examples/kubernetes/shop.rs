@@ -1,7 +1,8 @@
 //! The program that the pods in `shop.yaml` run. An actor on any pod can serve a request, and a rolling update loses
 //! none.
 //!
-//! It needs the crate `starlings-runner`, with the feature `postgres` for `postgres.yaml`. The manifests hold its settings.
+//! It needs the crate `starlings-runner`, with the feature `store`, or `postgres` for `postgres.yaml`.
+//! The manifests hold its settings.
 
 use std::process::ExitCode;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 #[cfg(feature = "tables")]
-use starlings_tables::{TablesConfig, store::Store};
+use starlings_tables::{TablesConfig, internal::facade::NoTables, store::Store};
 
 use super::NodeBuilder;
 
@@ -56,11 +56,22 @@ impl NodeBuilder {
         self
     }
 
-    /// Whether [`NodeBuilder::tables`] or [`NodeBuilder::store`] was called. For the runner.
-    #[cfg(feature = "tables")]
+    /// Whether the builder was given tables or a database. For the runner.
     #[must_use]
     pub(crate) fn has_store(&self) -> bool {
-        self.tables.is_some() || self.store.is_some()
+        cfg_select! {
+            feature = "tables" => self.tables.is_some() || self.store.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Sets the remedy that the error `NoTables` names. For the runner, whose users do not configure the builder's store.
+    #[cfg_attr(not(feature = "tables"), expect(unused_variables, reason = "no error needs it"))]
+    pub(crate) fn remedy_for_no_tables(self, remedy: &'static str) -> Self {
+        cfg_select! {
+            feature = "tables" => self.extension(NoTables(remedy)),
+            _ => self,
+        }
     }
 
     /// Stores values without the names of their fields and variants, to save memory: a small order takes 66 bytes instead

@@ -9,9 +9,12 @@ pub use crate::net::joining::check_address;
 #[cfg(feature = "reports")]
 pub use crate::working::latch::note_held_back;
 
+/// Whether this build has a part that uses a store if its node has one. Keyed actors record their kept keys there.
+pub const CAN_USE_STORE: bool = cfg!(any(feature = "tables", feature = "keyed"));
+
 #[forward_to(NodeBuilder)]
 pub trait NodeBuilderForRunner {
-    #[cfg(feature = "tables")]
     fn has_store(&self) -> bool;
+    fn remedy_for_no_tables(self, remedy: &'static str) -> Self;
     fn labels_variable(self, text: &str) -> Self;
 }

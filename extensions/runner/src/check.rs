@@ -2,27 +2,24 @@
 //!
 //! It reads files, but changes nothing and connects to nothing.
 
+use starlings::internal::runner::CAN_USE_STORE;
 use tracing::subscriber::{NoSubscriber, with_default};
 
-use crate::settings::{Variable, database_of, is_folder};
-use crate::{Access, Fallible, Runner, Settings, creation, process::Process, setup};
+use crate::storeless::{self, Storeless};
+use crate::{Access, Runner, Settings, process::Process, settings::Variable};
 
 const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
 
 /// Logs all findings, and returns the settings of this process, unless a finding has failed the process.
 pub(crate) fn settings(runner: &Runner, process: &Process) -> Option<Settings> {
-    let variables = Variable::all(std::env::vars_os());
-    let mut settings = if runner.has_store {
-        Settings::with_findings(&runner.name, &variables)
-    } else {
-        Settings::storeless_with_findings(&runner.name, &variables)
-    };
+    let mut settings = read(runner);
 
     // The start repeats these steps, and would log their warnings a second time.
     with_default(NoSubscriber::new(), || {
         check_network(&mut settings);
         check_observer(&mut settings);
-        check_store(&mut settings);
+        #[cfg(feature = "store")]
+        crate::store::check(&mut settings);
     });
     if cfg!(panic = "abort") {
         settings.refusals.push(ABORTS.to_owned());
@@ -31,6 +28,22 @@ pub(crate) fn settings(runner: &Runner, process: &Process) -> Option<Settings> {
     settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     settings.refusals.iter().for_each(|refusal| process.fail(refusal));
     settings.accepted().ok()
+}
+
+fn read(runner: &Runner) -> Settings {
+    let variables = Variable::all(std::env::vars_os());
+    if !runner.has_store {
+        return Settings::storeless_with_findings(&runner.name, &variables, Storeless::Declared);
+    }
+    if !CAN_USE_STORE {
+        return Settings::storeless_with_findings(&runner.name, &variables, Storeless::Built);
+    }
+
+    let mut settings = Settings::with_findings(&runner.name, &variables);
+    if !cfg!(feature = "store") {
+        settings.refusals.push(storeless::UNDECIDED.to_owned());
+    }
+    settings
 }
 
 fn check_network(settings: &mut Settings) {
@@ -61,36 +74,5 @@ fn check_observer(settings: &mut Settings) {
     };
     if !settings.value("OBSERVER_TOKEN").is_none_or(is_valid) {
         settings.refuse("OBSERVER_TOKEN must have 16 to 1024 ASCII characters, without spaces");
-    }
-}
-
-fn check_store(settings: &mut Settings) {
-    for name in ["STORE", "COPY_TO"] {
-        if let Some(Err(error)) = settings.value(name).map(parse_url) {
-            settings.refuse(format_args!("{name} cannot be used: {error}"));
-        }
-    }
-
-    let name = if settings.database().is_some() { "TABLES" } else { "STORE" };
-    if !settings.is_default_folder
-        && let Some(folder) = settings.value(name).filter(|place| is_folder(place))
-        && let Err(error) = setup::file_in(folder, false)
-    {
-        settings.refusals.push(format!("{error} (see STARLINGS_{name})"));
-    }
-
-    if let Err(error) = creation::is_allowed(settings) {
-        settings.refusals.push(error.to_string());
-    }
-}
-
-fn parse_url(url: &str) -> Fallible {
-    match database_of(url) {
-        None => Ok(()),
-        #[cfg(feature = "postgres")]
-        Some("postgres") => Ok(starlings_postgres::Postgres::new(url).map(drop)?),
-        #[cfg(feature = "redis")]
-        Some("redis") => Ok(starlings_redis::Redis::new(url).map(drop)?),
-        Some(kind) => Err(format!("it needs the feature `{kind}` of starlings-runner").into()),
     }
 }

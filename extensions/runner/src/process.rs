@@ -3,7 +3,9 @@
 //! Signals are handled on a thread of their own, so a second signal or the end of the grace period ends the process
 //! even if the program has blocked all its threads.
 
-use std::{fmt::Display, io, io::IsTerminal as _, io::Write as _, time::Duration};
+use std::{
+    fmt::Display, io, io::IsTerminal as _, io::Write as _, process::ExitCode, time::Duration,
+};
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -81,6 +83,10 @@ impl Process {
 
     pub(crate) fn has_failed(&self) -> bool {
         self.0.borrow().has_failed
+    }
+
+    pub(crate) fn exit_status(&self) -> ExitCode {
+        if self.has_failed() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
     }
 
     fn begin_stopping(&self, is_failure: bool) {

@@ -10,6 +10,7 @@ use starlings_runtime::{Node, NodeId};
 use crate::database::GossipMembers;
 pub use crate::durable::control::Control;
 pub use crate::lock::{HeldStrongNames, install_strong_names};
+pub use crate::service::NoTables;
 pub use crate::start::{children, install_store};
 pub use crate::state::{StateHosts, custody_child};
 use crate::{SavedStates, Tables, TablesConfig};

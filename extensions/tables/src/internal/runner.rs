@@ -4,7 +4,6 @@ use starlings_runtime::internal::forward_to;
 
 use crate::Tables;
 pub use crate::database::DatabaseGate;
-pub use crate::service::NoTables;
 use crate::table::reserved::ReservedSnapshot;
 pub use crate::table::reserved::ReservedTable;
 
