@@ -5,6 +5,7 @@ use starlings_runtime::internal::builder::NodeParts;
 use starlings_runtime::internal::forward_to;
 
 use crate::NodeBuilder;
+pub use crate::if_tables;
 #[cfg(feature = "net")]
 pub use crate::net::options::NodeSimulation;
 
@@ -14,4 +15,21 @@ pub trait NodeBuilderForTesting {
     fn simulated(self, simulation: NodeSimulation) -> Self;
     fn add_types_to(&self, parts: &mut NodeParts) -> Result<(), DuplicateType>;
     fn has_named_values(&self) -> bool;
+}
+
+/// Expands to the first block if this crate has the feature `tables`, and otherwise to the second.
+///
+/// The test crate thereby follows the program's features. A feature of its own could disagree with them.
+#[cfg(feature = "tables")]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! if_tables {
+    ({ $($with:tt)* } $(else { $($without:tt)* })?) => { $($with)* };
+}
+
+#[cfg(not(feature = "tables"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! if_tables {
+    ({ $($with:tt)* } $(else { $($without:tt)* })?) => { $($($without)*)? };
 }

@@ -33,8 +33,7 @@ use samples::{Sample, StoredType, Stores, Writer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
-use starlings::internal::testing::NodeBuilderForTesting;
-use starlings::tables::TableKey;
+use starlings::internal::testing::{NodeBuilderForTesting, if_tables};
 use starlings_runtime::internal::ordered::{OrdMap, OrdSet};
 use starlings_runtime::internal::simulator::{Interface, OperationKind};
 use starlings_runtime::{DuplicateType, Referent, Remote, RemoteFunction, Spawnable};
@@ -150,9 +149,19 @@ impl Schemas {
         self
     }
 
-    /// Adds the key and value types of a table.
-    pub fn table<K: TableKey, V: Serialize + DeserializeOwned>(mut self, name: &str) -> Self {
-        self.stores.push(Store::table(name, &K::kind(), StoredType::of::<V>(Stores::Rows)));
+    if_tables!({
+        /// Adds the key and value types of a table. This needs the feature `tables` of `starlings`.
+        pub fn table<K: starlings::tables::TableKey, V: Serialize + DeserializeOwned>(
+            self,
+            name: &str,
+        ) -> Self {
+            self.with_table::<V>(name, &K::kind())
+        }
+    });
+
+    #[allow(dead_code, reason = "whether `table` exists depends on a feature of another crate")]
+    fn with_table<V: Serialize + DeserializeOwned>(mut self, name: &str, key_kind: &str) -> Self {
+        self.stores.push(Store::table(name, key_kind, StoredType::of::<V>(Stores::Rows)));
         self
     }
 

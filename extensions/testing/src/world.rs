@@ -1,5 +1,6 @@
 //! The handle that a test gets: its nodes, its random numbers and its own tasks.
 
+mod databases;
 mod faults;
 mod starting;
 
@@ -10,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use databases::Databases;
 use rand::RngExt as _;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use starlings::{Node, NodeId};
@@ -19,7 +21,6 @@ use starlings_runtime::internal::simulator::TaskOrigin;
 use starting::Startup;
 use tokio::task::JoinHandle;
 
-use crate::database::{Databases, SimulatedDatabase};
 use crate::failure::Event;
 use crate::network::{Network, Traffic};
 use crate::process::{Machine, Process, Status};
@@ -127,22 +128,6 @@ impl World {
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.0.scheduler.elapsed()
-    }
-
-    /// Connects to the world's database. A startup function passes the result to `store` on its builder, in place of Postgres
-    /// or Redis.
-    ///
-    /// The database is empty when the run begins, and outlasts all faults. Partitions between nodes do not affect it, but
-    /// [`World::break_database`] does.
-    #[must_use]
-    pub fn database(&self) -> SimulatedDatabase {
-        self.0.databases.connect(0)
-    }
-
-    /// Creates a further, empty database, for example to give one node the wrong one.
-    #[must_use]
-    pub fn new_database(&self) -> SimulatedDatabase {
-        self.0.databases.connect(self.0.databases.add())
     }
 
     /// Draws a number or a `Duration` from a range, as the seed decides.

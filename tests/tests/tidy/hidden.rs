@@ -19,6 +19,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("src/lib.rs", "pub use starlings_runtime as runtime;"),
     // An exported macro is always in the root of its crate.
     ("runtime/src/diagnostics/problems.rs", "macro_rules! report_error "),
+    ("src/internal/testing.rs", "macro_rules! if_tables "),
     // The tests of the lobby call this, so programs may, although its result is no part of the API.
     ("runtime/src/diagnostics/problems.rs", "pub fn problems("),
     // Every type implements `Event`, so no program writes or calls this method.

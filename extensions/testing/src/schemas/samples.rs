@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings::tables::VALUE_BYTES_MAX;
+use starlings::internal::testing::if_tables;
 use starlings_runtime::internal::builder::NodeParts;
 use starlings_runtime::internal::services::{
     Form, NAMED_FORM, NodeForServices, ReadBack, StoreError, decode_kept,
@@ -19,6 +19,13 @@ use super::describer::{Encoding, describe, describe_raw};
 use super::part::Part;
 use super::replay::{Opaque, Refusal, replay};
 use super::{SchemaError, outline};
+
+/// The size limit of a value in a table. It also applies in a build without tables, so that features do not change a lock file.
+const VALUE_BYTES_MAX: usize = 1 << 20;
+
+if_tables!({
+    const _: () = assert!(VALUE_BYTES_MAX == starlings::tables::VALUE_BYTES_MAX);
+});
 
 const PANICKED: &str = "its `Deserialize` panicked";
 
