@@ -9,7 +9,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::actors::{Monitor, MonitorRef, PendingCall};
 use starlings::interop::{Guest, Hosted};
-use starlings::keyed::{Checkpoint, CheckpointError, KeyedError};
 use starlings::nodes::{ConnectError, DownReason, NodeInstance};
 use starlings::prelude::*;
 use starlings::spawning::{On, Spawning};
@@ -18,16 +17,7 @@ use starlings::{
     Backoff, CacheChanged, CacheError, ChildInfo, GroupEvent, GroupsError, NamesError, NodeBuilder,
     RunError, StartNodeError, TaskRef, TimerRef, groups::Groups, names::Names,
 };
-
-/// Compiles only if each type has the bounds.
-macro_rules! assert_bounds {
-    ($([$($bounds:tt)+]: $($types:ty),+;)+) => {$(
-        const _: () = {
-            const fn has_bounds<T: $($bounds)+>() {}
-            $(has_bounds::<$types>();)+
-        };
-    )+};
-}
+use starlings_fixtures::assert_bounds;
 
 assert_bounds! {
     [Debug + Send + Sync + 'static]: NodeBuilder;
@@ -39,11 +29,11 @@ assert_bounds! {
         AnyPid, Pid<Supervisor>, NodeId, NodeInstance, MonitorRef, TaskRef, TimerRef;
     [Serialize + DeserializeOwned]:
         AnyPid, NodeId, NodeInstance, MonitorRef, ExitReason, DownReason, ChildInfo, Backoff,
-        CallError, RefError, SpawnError, RunError, ChildError, StartChildError, TableError;
+        CallError, RefError, SpawnError, RunError, ChildError, StartChildError;
     [Error + Send + Sync + 'static]:
         CallError, CastError, RefError, SpawnError, RunError, ChildError, StartChildError, StartNodeError,
-        ConnectError, GroupsError, NamesError, CacheError, KeyedError, CheckpointError, TableError;
+        ConnectError, GroupsError, NamesError, CacheError;
     [Future + Send + Unpin + 'static]: Monitor, PendingCall<u64>, Spawning<Supervisor>;
-    [Send + Unpin]: Checkpoint, Guest<u64>;
+    [Send + Unpin]: Guest<u64>;
     [Send + Sync + Unpin + UnwindSafe + RefUnwindSafe]: Hosted<u64>;
 }

@@ -19,6 +19,7 @@ use starlings::interop::actor_ref;
 use starlings::interop::ractor::ActorRef;
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::seeds;
 use starlings_testing::World;
 
 use self::actors::{HostedEcho, HostedTill, HostedWideScreen, Packing, TALLY, TillMsg};
@@ -44,7 +45,7 @@ fn on_two_nodes(case: impl AsyncFn(&World, Node, Node) -> Outcome) {
 }
 
 fn on_two_nodes_with(drain_time: Duration, case: impl AsyncFn(&World, Node, Node) -> Outcome) {
-    World::seeds(2).allow_actor_panics().run(async |world| {
+    seeds(2).allow_actor_panics().run(async |world| {
         TALLY.with(|tally| {
             tally.worked.store(0, SeqCst);
             tally.stopped.store(0, SeqCst);

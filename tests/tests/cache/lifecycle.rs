@@ -1,88 +1,17 @@
 //! Opening and closing caches, and what happens to them when their actors fail.
 
-mod real_time;
-
-use std::future::poll_fn;
-use std::path::{Path, PathBuf};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use starlings::caches::{Cache, CacheChange, Confirm};
 use starlings::prelude::*;
 use starlings::{CacheError, until};
-use starlings_fixtures::world::{cluster, sever, start};
+use starlings_fixtures::caches::{child, kill, poll_once, refuses_writes, stop_server};
+use starlings_fixtures::world::cluster;
 use starlings_fixtures::{DEADLINE, alone, simulate};
 use starlings_runtime::internal::services::NodeForServices;
 use tokio::time::{Instant, timeout};
-
-async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {
-    poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await
-}
-
-/// Returns the value that a new node finds in a cache's file.
-async fn stored(node: Node, name: &str, file: &Path, key: &str) -> Option<u32> {
-    let value = node.open_cache(name).stored_in(file).await.unwrap().get(key).unwrap();
-    node.shutdown().await;
-    value
-}
-
-/// Waits until a child of the supervisor of caches runs.
-async fn child(node: &Node, id: &str) -> AnyPid {
-    let find = async || {
-        let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches")?);
-        let children = supervisor.which_children().await.ok()?;
-        children.into_iter().find(|child| child.id == id)?.pid.filter(|pid| node.is_alive(pid))
-    };
-    until(DEADLINE, async || find().await.is_some()).await.unwrap();
-    find().await.unwrap()
-}
-
-async fn kill(node: &Node, pid: &AnyPid) {
-    let ended = node.monitor(pid);
-    node.kill(pid);
-    ended.await;
-}
-
-/// Stops the server of the cache `c`, so that its node accepts no writes from peers until the returned future is awaited.
-async fn stop_server(node: &Node) -> impl Future<Output = ()> + use<> {
-    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
-    supervisor.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
-    async move {
-        supervisor.restart_child("server/c".to_owned()).await.unwrap().unwrap();
-    }
-}
-
-async fn refuses_writes(cache: &Cache) {
-    until(DEADLINE, async || cache.try_remove("absent").is_err()).await.unwrap();
-}
-
-// promise: cache.independent: Caches on one node do not affect each other, whatever their names are, and even if one
-// cache is slow to `close` or its internal actors fail. A failure of those actors does not close any cache.
-#[test]
-fn names_that_look_like_the_actors_of_other_caches_work() {
-    simulate(async |world| {
-        let names = ["c/file", "file/c", "server/c", "custodian", "reopener", "c"];
-        let file = |index: usize| PathBuf::from(index.to_string());
-        let node = start(&world, "a").await;
-        let mut caches = Vec::new();
-        for (index, name) in names.into_iter().enumerate() {
-            caches.push(node.open_cache(name).stored_in(file(index)).await.unwrap());
-        }
-        // Each one still saves by itself after the later ones have been closed.
-        while let Some(cache) = caches.pop() {
-            cache.put("key", &7_u32).unwrap();
-            until(DEADLINE, async || cache.stats().unsaved == 0).await.unwrap();
-            cache.close().await.unwrap();
-        }
-        node.shutdown().await;
-        for (index, name) in names.into_iter().enumerate() {
-            let node = start(&world, "a").await;
-            assert_eq!(stored(node, name, &file(index), "key").await, Some(7), "{name}");
-        }
-    });
-}
 
 /// Method: the peer's server is stopped, so the goodbye gets no answer until it is started again.
 // promise: cache.independent
@@ -109,32 +38,6 @@ fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
         peer.restart_child("server/c".to_owned()).await.unwrap().unwrap();
         closing.await.unwrap().unwrap();
         assert_eq!(there.get("key"), Ok(Some(1)));
-    });
-}
-
-// promise: cache.independent
-#[test]
-fn a_cache_stays_open_however_often_its_actors_exit() {
-    simulate(async |world| {
-        let [a, b] = cluster(&world, ["a", "b"]).await;
-        let there = b.open_cache("c").await.unwrap();
-        let here = a.open_cache("c").stored_in("c").await.unwrap();
-        let _other = a.open_cache("other").await.unwrap();
-        let other_server = child(&a, "server/other").await;
-        for round in 0..6 {
-            for id in ["server/c", "file/c", "custodian"] {
-                let actor = child(&a, id).await;
-                if round % 2 == 0 {
-                    kill(&a, &actor).await;
-                } else {
-                    a.stop_within(&actor, ExitReason::Shutdown, DEADLINE).await;
-                }
-                here.put("key", &round).unwrap();
-                here.saved().await.unwrap();
-            }
-        }
-        assert!(a.is_alive(&other_server));
-        until(DEADLINE, async || there.get("key") == Ok(Some(5))).await.unwrap();
     });
 }
 
@@ -183,7 +86,6 @@ async fn all_futures_yield(cache: &Cache) {
     assert!(yields(load).await, "get_or_load");
     assert!(yields(async || drop(cache.confirm(Confirm::All, DEADLINE).await)).await, "confirm");
     assert!(yields(async || cache.ready().await).await, "ready");
-    assert!(yields(async || drop(cache.saved().await)).await, "saved");
     assert!(yields(async || drop(cache.changes("").await)).await, "changes");
 }
 
@@ -221,41 +123,6 @@ fn a_shutdown_waits_for_a_closing_that_is_under_way() {
         a.shutdown().await;
         assert_eq!((closing.await.unwrap(), there.get("key")), (Ok(()), Ok(Some(1))));
     });
-}
-
-/// Method: the peer's server is stopped until after the kill, so only a restarted server can hand the write over.
-// promise: shutdown.order
-#[test]
-fn a_kill_before_or_during_a_shutdown_loses_no_write() {
-    for victim in ["starlings.cache/c", "starlings.caches"] {
-        for is_during in [false, true] {
-            simulate(async |world| {
-                let file = PathBuf::from("c");
-                let [a, b] = cluster(&world, ["a", "b"]).await;
-                let there = b.open_cache("c").await.unwrap();
-                let here = a.open_cache("c").stored_in(&file).await.unwrap();
-                here.confirm(Confirm::All, DEADLINE).await.unwrap();
-                let restart = stop_server(&b).await;
-                here.put("key", &7_u32).unwrap();
-                if is_during {
-                    assert!(poll_once(pin!(a.shutdown())).await.is_pending());
-                    refuses_writes(&here).await;
-                }
-                let victim_pid = a.whereis(victim).unwrap();
-                let ended = a.monitor(&victim_pid);
-                a.kill(&victim_pid);
-                assert!(poll_once(pin!(a.shutdown())).await.is_pending());
-                ended.await;
-                restart.await;
-                a.shutdown().await;
-                // Partition the nodes, so that neither can get the value from the other after the restart.
-                sever(&world, &a, &b);
-                let a = start(&world, "a").await;
-                let found = (there.get::<u32>("key"), stored(a, "c", &file, "key").await);
-                assert_eq!(found, (Ok(Some(7)), Some(7)), "{victim}, during: {is_during}");
-            });
-        }
-    }
 }
 
 /// Method: the peer's server is stopped, so the goodbye lasts until the test lets it end.
@@ -312,4 +179,20 @@ async fn a_stream_that_lags_ends_with_the_last_values() {
         let entry = (b"key"[..].into(), b"last"[..].into());
         assert_eq!(last, Some(CacheChange::Snapshot(vec![entry])), "closed: {is_closed}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+async fn an_opening_waits_for_a_closing_that_was_called_earlier() {
+    let reopen = async {
+        let node = alone().await;
+        for _ in 0..50 {
+            let first = node.open_cache("c").await.unwrap();
+            let _ = poll_once(pin!(first.clone().close())).await;
+            let second = node.open_cache("c").await.unwrap();
+            assert!(first.put("key", &1).is_err() && second.put("key", &1).is_ok());
+        }
+    };
+    // On a worker thread, the task that was spawned last runs first.
+    tokio::spawn(reopen).await.unwrap();
 }

@@ -13,12 +13,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use starlings_fixtures::world::{cluster, cut_off, heal, start};
-use starlings_fixtures::{DEADLINE, connect, paused, simulate};
+use starlings_fixtures::{DEADLINE, connect, paused, seeds, simulate};
 
 use starlings::caches::{Cache, CacheChange, Confirm, PutError};
 use starlings::prelude::*;
 use starlings::{CacheError, until};
-use starlings_testing::World;
 
 /// Goal: on every node, a value can only be read as the type with which it was written.
 // promise: cache.type: Reading a value as a different type than it was written with fails with `BadValue`, except for
@@ -119,7 +118,7 @@ fn a_first_copy_with_large_values_does_not_keep_starting_over_on_a_slow_link() {
 // promise: cache.confirm
 #[test]
 fn nodes_that_have_just_met_confirm() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         connect(&a, &b).await;

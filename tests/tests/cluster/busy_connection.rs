@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings_fixtures::supervise;
-use starlings_fixtures::world::{fix_delay, mesh, simulate};
+use starlings_fixtures::world::{fix_delay, simulate};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -204,33 +202,4 @@ fn a_call_that_never_left_is_safe_to_retry_when_its_session_is_lost() {
         assert_eq!(answers[39], Err(CallError::Overloaded));
         world.resume(&b);
     });
-}
-
-#[test]
-fn waiting_calls_and_the_casts_behind_them_follow_a_key_whose_node_shuts_down() {
-    for casts_len in [0, 1] {
-        simulate(async |world| {
-            let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder.user_lanes(1)).await;
-            let host = || Keyed::<Shelf>::by(|_| load(0)).shards(1).into_child("shelves");
-            supervise(&b, host()).await;
-            let shelf: Ref<Shelf> = a.keyed("shelves").get("first");
-            shelf.pid().await.unwrap();
-            supervise(&c, host()).await;
-            sleep(3 * SECOND).await;
-            fix_delay(&world, SECOND / 20);
-
-            let store =
-                |number| shelf.store(number, load(SIZES[0])).timeout(30 * SECOND).into_future();
-            let mut calls: FuturesUnordered<_> = (0..500).map(store).collect();
-            assert!(matches!(calls.next().await, Some(Ok(()))));
-            for _ in 0..casts_len {
-                shelf.put(1000, load(0)).unwrap();
-            }
-
-            let (answers, ()) = tokio::join!(calls.collect::<Vec<_>>(), b.shutdown());
-            assert!(answers.iter().all(Result::is_ok));
-            let stored = shelf.stored().await.unwrap();
-            assert_eq!(stored.iter().filter(|number| **number == 1000).count(), casts_len);
-        });
-    }
 }

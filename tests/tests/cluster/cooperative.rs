@@ -1,51 +1,19 @@
 //! Futures that are ready at once spend tokio's cooperative budget, so a loop over one lets other tasks run.
 
-use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::task::Poll;
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings_fixtures::{DEADLINE, Idle, IdleMessage, IdleMethods as _, paused};
+use starlings_fixtures::{DEADLINE, Idle, IdleMessage, IdleMethods as _, paused, starving};
 
 #[remote(name = "it.nothing")]
 fn nothing() {}
-
-/// Twice the budget of a task.
-const ROUNDS: usize = 256;
-
-/// Whether a loop over a future returns to the scheduler. It is not polled after that.
-async fn yields(rounds: Pin<Box<dyn Future<Output = ()> + '_>>) -> bool {
-    let mut rounds = pin!(rounds);
-    tokio::task::yield_now().await;
-    poll_fn(|cx| Poll::Ready(rounds.as_mut().poll(cx).is_pending())).await
-}
-
-/// Returns the source text of each future whose loop never yields.
-macro_rules! starving {
-    ($($future:expr,)*) => {{
-        let mut starving = Vec::<&str>::new();
-        $(
-            let rounds = Box::pin(async {
-                for _ in 0..ROUNDS {
-                    let _ = $future.await;
-                }
-            });
-            if !yields(rounds).await {
-                starving.push(stringify!($future));
-            }
-        )*
-        starving
-    }};
-}
 
 // promise: node.cooperative: A loop that awaits calls, writes or lookups lets other tasks on its thread run, even if
 // every one of those operations completes immediately.
 #[tokio::test(start_paused = true)]
 async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let [node, peer] = paused::pair().await;
-    let alone =
-        Node::builder("c@h").tables(TablesConfig::alone().in_memory()).start().await.unwrap();
+    let alone = Node::builder("c@h").start().await.unwrap();
     let (nowhere, names) = (alone.on(peer.name()), node.names());
     let live = node.spawn::<Idle>(()).await.unwrap();
     names.register("live", &live).unwrap();
@@ -54,12 +22,6 @@ async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let dead = node.spawn::<Idle>(()).await.unwrap();
     node.stop_within(&dead, ExitReason::Normal, DEADLINE).await;
     let no_supervisor = node.pid::<Supervisor>(dead.any());
-    let keyed = Supervisor::one_for_one().child(Keyed::<Idle>::by(|_| ()).into_child("idle"));
-    keyed.start(&node).await.unwrap();
-    let key = node.keyed::<Idle>("idle").via("key");
-    key.call(|idle| idle.ping()).await.unwrap();
-    let table = alone.open_table::<u8, u8>("table").await.unwrap();
-    table.put(&1, &1).await.unwrap();
     node.ready().await;
 
     let starving = starving![
@@ -89,17 +51,8 @@ async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
         names.find_or_start("live", node.spawn::<Idle>(())),
         names.set_metadata("none", Default::default()),
         names.unregister("none"),
-        key.pid(),
-        key.cast(|idle| idle.poke()),
-        node.keyed::<Idle>("").keep("key"),
-        alone.open_table::<u8, u8>("table"),
-        table.fresh(),
-        table.remove(&2),
-        alone.tables().ready(),
-        alone.tables().transaction(|_| Ok(())),
-        alone.tables().whereis_strong("none"),
     ];
     assert_eq!(starving, [""; 0]);
     alone.shutdown().await;
-    assert_eq!(starving![alone.shutdown(), table.put(&1, &1),], [""; 0]);
+    assert_eq!(starving![alone.shutdown(),], [""; 0]);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::supervision::Placement;
 use starlings::{NodeBuilder, until};
-use starlings_fixtures::world::{mesh, three_voters};
+use starlings_fixtures::world::mesh;
 use starlings_fixtures::{DEADLINE, Fallible, simulate};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
@@ -32,10 +32,7 @@ impl Desk {
 async fn start_host(builder: NodeBuilder) -> Fallible<Node> {
     let node = builder.spawnable::<Desk>().start().await?;
     node.ready().await;
-    let tree = Supervisor::one_for_one()
-        .child(spec::<Desk>(()).cluster_name("manager"))
-        .child(Keyed::<Desk>::by(|_| ()).into_child("desks"))
-        .child(Keyed::<Desk>::residents().into_child("residents"));
+    let tree = Supervisor::one_for_one().child(spec::<Desk>(()).cluster_name("manager"));
     tree.start(&node).await?;
     Ok(node)
 }
@@ -63,20 +60,9 @@ async fn time_to_answer(desk: &Ref<Desk>) -> Duration {
     began.elapsed()
 }
 
-/// Kills the node of a singleton, a keyed actor, a resident and a remote child. Returns how soon each of them answers again.
-async fn failover_times(world: &World, kill: fn(&World, &Node)) -> [Duration; 4] {
+/// Kills the node of a singleton and a remote child. Returns how soon each of them answers again.
+async fn failover_times(world: &World, kill: fn(&World, &Node)) -> [Duration; 2] {
     let [victim, client, _other] = hosts(world).await;
-    let (desks, residents) = (client.keyed::<Desk>("desks"), client.keyed::<Desk>("residents"));
-    let (mut keyed, mut resident) = (None, None);
-    for key in (0..30).map(|number| format!("key-{number}")) {
-        residents.start(&key, ()).await.unwrap();
-        for (kind, found) in [(&desks, &mut keyed), (&residents, &mut resident)] {
-            if kind.get(&key).home().await.unwrap() == *victim.name() {
-                *found = Some(kind.get(&key));
-            }
-        }
-    }
-    let (keyed, resident) = (keyed.unwrap(), resident.unwrap());
     let singleton = client.names().get::<Desk>("manager");
     let child = supervise_child(&client, [&victim, &client]).await;
 
@@ -84,8 +70,6 @@ async fn failover_times(world: &World, kill: fn(&World, &Node)) -> [Duration; 4]
     let times = tokio::join!(
         biased;
         time_to_answer(&singleton),
-        time_to_answer(&keyed),
-        time_to_answer(&resident),
         time_to_answer(&child),
     );
     times.into()
@@ -104,8 +88,8 @@ fn the_actors_of_a_killed_node_answer_elsewhere_at_once() {
 #[test]
 fn behind_a_proxy_the_peers_wait_for_the_killed_node_to_return() {
     simulate(async |world| {
-        let [named @ .., child] = failover_times(&world, World::kill_behind_proxy).await;
-        assert!(named.iter().all(|time| (SECOND..SECOND + AT_ONCE).contains(time)), "{named:?}");
+        let [named, child] = failover_times(&world, World::kill_behind_proxy).await;
+        assert!((SECOND..SECOND + AT_ONCE).contains(&named), "{named:?}");
         assert!((AT_ONCE..SECOND).contains(&child), "{child:?}");
     });
 }
@@ -142,22 +126,6 @@ fn the_remote_child_of_a_stopping_node_moves_at_once() {
             sleep(Duration::from_millis(1)).await;
         }
         assert_eq!(child.home().await.unwrap(), *c.name());
-    });
-}
-
-/// Goal: no voter waits for a random time, which would exceed the bound with some of the seeds.
-#[test]
-fn the_tables_elect_a_leader_right_after_a_kill() {
-    World::seeds(10).allow_nondeterminism().run(async |world| {
-        let [leader, follower, _other] = three_voters(&world).await;
-        let rows = follower.open_table::<u32, u32>("rows").await?;
-        rows.put(&1, &1).await?;
-
-        world.kill(&leader);
-        let began = Instant::now();
-        rows.put(&1, &2).await?;
-        assert!(began.elapsed() <= Duration::from_millis(35), "{:?}", began.elapsed());
-        Ok(())
     });
 }
 

@@ -4,7 +4,7 @@
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_fixtures::world::{cluster, sever, start};
-use starlings_fixtures::{DEADLINE, alone, connect, simulate};
+use starlings_fixtures::{DEADLINE, alone, connect, seeds, simulate};
 use starlings_testing::World;
 
 /// Enough rounds to expose a race between two threads.
@@ -102,7 +102,7 @@ fn a_name_is_free_when_the_loss_of_its_owners_node_is_heard_of() {
 // receiving them takes more than 5 s.
 #[test]
 fn a_name_of_the_other_node_is_taken_when_connect_returns() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let leader = a.spawn::<Member>(()).await.unwrap();
         connect(&b, &a).await;
@@ -121,7 +121,7 @@ fn a_name_of_the_other_node_is_taken_when_connect_returns() {
 // promise: node.ready
 #[test]
 fn a_name_of_another_node_is_taken_when_a_node_is_ready() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let a = start(&world, "a").await;
         world.kill(&start(&world, "c").await);
         a.ready().await;

@@ -5,9 +5,8 @@ use std::time::Duration;
 use starlings::caches::CacheError;
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
-use starlings_fixtures::Fallible;
+use starlings_fixtures::{Fallible, seeds};
 use starlings_runtime::internal::jobs::NodeForJobs;
-use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 const fn secs(count: u64) -> Duration {
@@ -61,7 +60,7 @@ fn block_services(node: &Node) {
 
 #[test]
 fn a_node_has_the_names_and_the_declared_caches_of_its_peers_when_start_returns() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a] = world.start(["a"], declaring).await?;
         set_discount(&a).await?;
         let till = a.spawn::<Till>("settings".into()).await?;
@@ -80,7 +79,7 @@ fn a_node_has_the_names_and_the_declared_caches_of_its_peers_when_start_returns(
 
 #[test]
 fn a_dead_peer_does_not_delay_the_start_and_a_frozen_one_delays_it_by_the_silent_period() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], declaring).await?;
         world.kill(&a);
         let began = Instant::now();
@@ -97,7 +96,7 @@ fn a_dead_peer_does_not_delay_the_start_and_a_frozen_one_delays_it_by_the_silent
 
 #[test]
 fn open_cache_returns_a_ready_replica_unless_the_program_asks_not_to_wait() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b, c] = world.start(["a", "b", "c"], plain).await?;
         set_discount(&a).await?;
         assert_eq!(b.open_cache("settings").await?.get("discount")?, Some(15_u32));
@@ -113,7 +112,7 @@ fn open_cache_returns_a_ready_replica_unless_the_program_asks_not_to_wait() {
 
 #[test]
 fn an_init_that_opens_a_cache_beside_a_frozen_replica_does_not_time_out() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b, c, d] = world.start(["a", "b", "c", "d"], plain).await?;
         set_discount(&a).await?;
         set_discount(&b).await?;
@@ -142,7 +141,7 @@ impl Chain {
 
 #[test]
 fn an_init_that_waits_for_a_delayed_spawn_on_another_node_does_not_time_out() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b, c] = world.start(["a", "b", "c"], plain).await?;
         set_discount(&b).await?;
         world.pause(&b);
@@ -156,7 +155,7 @@ fn an_init_that_waits_for_a_delayed_spawn_on_another_node_does_not_time_out() {
 
 #[test]
 fn a_remote_spawn_waits_for_the_first_data_but_not_for_a_cache_that_was_opened_later() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], declaring).await?;
         set_discount(&a).await?;
         b.open_cache("later").await?;
@@ -199,7 +198,7 @@ impl Reader {
 
 #[test]
 fn start_and_open_cache_fail_with_the_cause_if_the_data_of_a_peer_stalls() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         set_discount(&a).await?;
         let is_open_already = b.open_cache("other").await?;

@@ -2,6 +2,7 @@
 
 mod busy_connection;
 mod clock_back;
+mod conservation;
 mod cooperative;
 mod deaths;
 mod deliveries;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use starlings::NodeBuilder;
 use starlings::discovery::{DiscoveredNode, DiscoveryError, DiscoveryStrategy, LocalNode};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::runtime::BoxFuture;
-use starlings::{NodeBuilder, until};
 use starlings_fixtures::{DEADLINE, ms, secs};
 use tokio::join;
 use tokio::time::{Instant, sleep, timeout};
@@ -80,64 +80,6 @@ async fn a_node_is_ready_when_the_dial_of_its_last_peer_fails_or_is_given_up() {
         c.disconnect(b.name())
     };
     assert_eq!(join!(time_of(c.ready()), give_up).0, ms(1003));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_wait_for_all_voters_ends_when_the_node_has_left() {
-    let network = MemoryNetwork::default();
-    let voter = |name| {
-        builder(&network, name)
-            .tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).in_memory())
-    };
-    let a = voter("a").start().await.unwrap();
-    let join_a = |name| voter(name).keep_connected("a@test", "memory:a").start();
-    let (_b, c) = (join_a("b").await.unwrap(), join_a("c").await.unwrap());
-    let tables = a.tables();
-    timeout(DEADLINE, tables.all_voters_ready()).await.unwrap().unwrap();
-    c.shutdown().await;
-    until(DEADLINE, async || a.nodes().len() == 1).await.unwrap();
-
-    let whole =
-        async { assert!(matches!(tables.all_voters_ready().await, Err(TableError::Closed))) };
-    let shutdown = async {
-        sleep(ms(7003)).await;
-        a.shutdown().await;
-    };
-    let (whole, shutdown) = join!(time_of(whole), time_of(shutdown));
-    assert!((ms(7003)..=shutdown).contains(&whole), "{whole:?}, {shutdown:?}");
-}
-
-/// Takes this long to stop.
-struct SlowStop(Duration);
-
-#[actor(name = "test.slow_stop", spawnable = false)]
-impl SlowStop {
-    fn init(time: Duration) -> Self {
-        Self(time)
-    }
-
-    async fn terminate(&mut self, _reason: &ExitReason) {
-        sleep(self.0).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_voter_stops_when_the_actors_of_its_peer_have_stopped() {
-    assert_follows_its_cause(async |delay| {
-        let network = MemoryNetwork::default();
-        let voter = builder(&network, "a")
-            .tables(TablesConfig::voters(["a@test"]).in_memory())
-            .start()
-            .await
-            .unwrap();
-        let peer = builder(&network, "b").start().await.unwrap();
-        voter.tables().ready().await.unwrap();
-        peer.connect(voter.name(), Some("memory:a")).await.unwrap();
-        peer.spawn::<SlowStop>(delay).await.unwrap();
-        sleep(secs(1)).await;
-        join!(peer.shutdown(), time_of(voter.shutdown())).1
-    })
-    .await;
 }
 
 /// Hands a number on to its successor.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
-use starlings_testing::World;
+use starlings_fixtures::seeds;
 use tokio::time::{Instant, sleep};
 
 /// Loads the score after its claim, adds a point, and saves the score in `terminate`.
@@ -31,7 +31,7 @@ impl Login {
 
 #[test]
 fn a_login_finds_what_the_previous_one_has_saved_on_any_node() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let nodes = world.start(["a", "b"], NodeBuilder::start).await?;
         let saved = Arc::<AtomicU32>::default();
         for (count, index) in (0..).zip([0, 0, 1, 1, 0]) {
@@ -45,7 +45,7 @@ fn a_login_finds_what_the_previous_one_has_saved_on_any_node() {
 
 #[test]
 fn the_claim_succeeds_after_a_second_and_a_slow_terminate_continues() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [node] = world.start(["a"], NodeBuilder::start).await?;
         let saved = Arc::<AtomicU32>::default();
         let log_in = || node.spawn::<Login>((Arc::clone(&saved), Duration::from_secs(3)));

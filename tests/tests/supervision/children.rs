@@ -6,7 +6,6 @@ mod ends;
 mod evacuation;
 mod farm;
 mod places;
-mod residents;
 
 use std::cell::RefCell;
 use std::time::Duration;

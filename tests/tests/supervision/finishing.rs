@@ -143,34 +143,6 @@ fn a_singleton_runs_once_if_its_node_dies_as_soon_as_the_name_is_free() {
 }
 
 #[test]
-fn a_short_singleton_with_a_strong_name_runs_once_on_nodes_that_start_together() {
-    for boot_time in [secs(0), secs(5)] {
-        seeds(2).run(async |world| {
-            let voter = async |builder: NodeBuilder| {
-                builder
-                    .tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).in_memory())
-                    .start()
-                    .await
-            };
-            let nodes = world.start(["a", "b", "c"], voter).await?;
-            sleep(boot_time).await;
-            let runs = Arc::<AtomicUsize>::default();
-            let child = spec::<Migration>((ms(0), ExitReason::Normal, Arc::clone(&runs)))
-                .strong_name("migration")
-                .transient();
-            for node in &nodes {
-                let _ = node
-                    .spawn::<Supervisor>(Supervisor::one_for_one().child(child.clone()))
-                    .start();
-            }
-            sleep(secs(20)).await;
-            assert_eq!(runs.load(Relaxed), 1);
-            Ok(())
-        });
-    }
-}
-
-#[test]
 fn a_singleton_that_is_started_again_has_the_standbys_that_were_not_terminated() {
     for again in [0, 1] {
         seeds(1).run(async |world| {

@@ -20,7 +20,6 @@ mod hanging;
 mod lifetimes;
 mod local;
 mod part;
-mod passivation;
 mod pending;
 #[expect(dead_code, reason = "the tests of actors use the rest")]
 #[path = "../actors/puppet.rs"]

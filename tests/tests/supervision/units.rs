@@ -1,4 +1,4 @@
-//! An owner's children finish their work wherever they run, and what their timers send is not work.
+//! An owner's children finish their work wherever they run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -16,9 +16,6 @@ struct Tally {
     saves: AtomicU32,
 }
 
-#[derive(Debug)]
-struct Tick(Vec<Pid<Worker>>);
-
 struct Worker(Arc<Tally>);
 
 #[actor(name = "test.units.worker")]
@@ -34,17 +31,6 @@ impl Worker {
         if let Some(next) = route.pop() {
             let _ = next.step(route);
         }
-    }
-
-    #[cast]
-    fn repeat(&self, route: Vec<Pid<Self>>, cx: &mut Cx<Self>) {
-        cx.send_every(ms(100), move || Tick(route.clone()));
-    }
-
-    #[info]
-    fn tick(&self, tick: Tick) {
-        let mut route = tick.0;
-        let _ = route.pop().unwrap().step(route);
     }
 
     #[cast]
@@ -107,31 +93,7 @@ async fn start(world: &World, tally: &Arc<Tally>) -> Fallible<[Node; 2]> {
         let builder = builder.spawnable::<Worker>().spawnable::<SlowSaver>();
         Ok(builder.provide(Arc::clone(&tally)).start().await?)
     };
-    let [a, b] = world.start(["a", "b"], startup).await?;
-    let owners = Keyed::<Owner>::by(|_| ()).idle(secs(2));
-    Supervisor::one_for_one().child(owners.into_child("owners")).start(&a).await?;
-    Ok([a, b])
-}
-
-#[test]
-fn an_owner_is_passivated_after_the_work_of_its_children_despite_their_timers() {
-    seeds(1).run(async |world| {
-        let tally = Arc::default();
-        let [a, b] = start(&world, &tally).await?;
-        for home in [a.name(), b.name()] {
-            let owner = a.keyed::<Owner>("owners").get("x");
-            let route =
-                vec![owner.hire(home.clone(), 0).await?, owner.hire(home.clone(), 0).await?];
-            owner.hire(home.clone(), 100).await?;
-            owner.hire(home.clone(), 0).await?.repeat(route)?;
-
-            sleep(secs(10)).await;
-            assert_eq!(tally.saves.load(SeqCst), 0, "{home}");
-            sleep(secs(7)).await;
-            assert_eq!(tally.saves.swap(0, SeqCst), 1, "{home}");
-        }
-        Ok(())
-    });
+    world.start(["a", "b"], startup).await
 }
 
 #[test]

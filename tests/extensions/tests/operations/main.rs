@@ -2,8 +2,10 @@
 
 mod causes;
 mod continuations;
+mod cooperative;
 mod diagnosed;
 mod problems;
+mod public_traits;
 mod reports;
 mod runner;
 mod serving;

@@ -1,10 +1,13 @@
-//! Tables, locks, strong names and saved state, in virtual time.
+//! Tables, locks, strong names, saved state and the files of caches, in virtual time.
 
 mod alone;
 mod bad_input;
 mod busy_rows;
+mod cache_files;
 mod clearing;
+mod deaths;
 mod disks;
+mod finishing;
 mod guests;
 mod indexes;
 mod locks;
@@ -15,10 +18,12 @@ mod restarts;
 mod row_operations;
 mod saved;
 mod saved_state;
+mod singletons;
 mod slow_disks;
 mod strong;
 mod three;
 mod values;
 mod voters;
+mod waking;
 mod watches;
 mod working;

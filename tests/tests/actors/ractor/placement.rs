@@ -179,21 +179,6 @@ fn a_group_shares_the_casts() {
 }
 
 #[test]
-fn a_keyed_actor_is_passivated_and_started_again() {
-    on_two_nodes(async |_, a, b| {
-        let tills = Keyed::<HostedTill>::by(|key| key.len() as u64).idle(5 * SECOND);
-        Supervisor::one_for_one().child(tills.into_child("tills")).start(&b).await?;
-        let till: ActorRef<TillMsg> = actor_ref(&a, None, a.keyed("tills").get("abc")).await?;
-
-        cast!(till, TillMsg::Add(1))?;
-        assert_eq!(call!(till, TillMsg::Total)?, 4);
-        until(MINUTE, async || stopped() == 1).await?;
-        assert_eq!(call!(till, TillMsg::Total)?, 3);
-        Ok(())
-    });
-}
-
-#[test]
 fn a_waiting_sender_is_slowed_down() {
     let messages: [fn() -> HostedTillMessage; 2] =
         [|| HostedTillMessage::Work {}, || HostedTillMessage::TwoSteps {}];

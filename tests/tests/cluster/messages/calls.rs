@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::actors::CallError;
-use starlings::keyed::{Keyed, KeyedError};
 use starlings::prelude::*;
 use starlings_fixtures::{secs, seeds};
 use tokio::time::{Instant, timeout};
@@ -74,26 +73,19 @@ fn an_error_from_a_handler_is_not_retried_and_reaches_the_caller_of_a_pid_unchan
         let dead = a.spawn::<Desk>(String::new()).await?;
         a.stop_within(&dead, ExitReason::Normal, secs(1)).await;
         let desk = a.spawn::<Desk>(String::new()).cluster_name("desk").await?;
-        Supervisor::one_for_one()
-            .child(Keyed::<Desk>::by(|key| key).into_child("desks"))
-            .start(&a)
-            .await?;
         pass(secs(5)).await;
-        for (node, key) in [(&a, "one"), (&b, "two")] {
+        for node in [&a, &b] {
             let pid: Pid<Desk> = node.pid(desk.any());
-            let kind = node.keyed::<Desk>("desks");
-            // The first call to a key on another node is relayed by its host.
-            for desk in [node.names().get::<Desk>("desk"), kind.get(key)] {
-                let forwarded = desk.pass(vec![dead.clone()], None).await;
-                assert_eq!(forwarded, Err(RefError::Call(CallError::Down(ExitReason::NoProc))));
-                assert!(!desk.fail(CallError::Overloaded).await.unwrap_err().is_retry_safe());
-                assert_eq!(desk.take_runs().await?, 2);
-            }
+            let desk = node.names().get::<Desk>("desk");
+            let forwarded = desk.pass(vec![dead.clone()], None).await;
+            assert_eq!(forwarded, Err(RefError::Call(CallError::Down(ExitReason::NoProc))));
+            assert!(!desk.fail(CallError::Overloaded).await.unwrap_err().is_retry_safe());
+            assert_eq!(desk.take_runs().await?, 2);
+
             let down = CallError::Down(ExitReason::NoProc);
             let fail = |desk: &Pid<Desk>| desk.fail(CallError::NoProc);
-            assert_eq!(node.names().via("desk").call(fail).await, Err(down.clone()));
-            assert_eq!(kind.via(key).call(fail).await, Err(KeyedError::Call(down)));
-            assert_eq!((pid.take_runs().await?, kind.get(key).take_runs().await?), (1, 1));
+            assert_eq!(node.names().via("desk").call(fail).await, Err(down));
+            assert_eq!(pid.take_runs().await?, 1);
             for error in [CallError::NoProc, CallError::Overloaded] {
                 assert_eq!(pid.fail(error.clone()).await, Err(error));
             }

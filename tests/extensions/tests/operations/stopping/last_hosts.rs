@@ -5,11 +5,10 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_fixtures::drain::{Stage, Tally, draining, time_of};
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate};
 use tokio::time::sleep;
-
-use super::{Stage, Tally, draining, time_of};
 
 const KEYS: u32 = 12;
 

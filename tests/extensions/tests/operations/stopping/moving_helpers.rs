@@ -5,13 +5,12 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_fixtures::drain::Tally;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use starlings_runtime::internal::builder::NodeForBuilder;
 use starlings_testing::World;
 use tokio::time::sleep;
-
-use super::Tally;
 
 struct Helper(Arc<Tally>);
 

@@ -1,15 +1,14 @@
-//! A stop waits for the backlog of a `cx.stream`, but not for the next tick of an interval.
+//! A keyed actor that moves reads the backlog of its `cx.stream` first.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use futures_util::{StreamExt, stream};
+use futures_util::stream;
 use starlings::prelude::*;
+use starlings_fixtures::drain::Tally;
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use tokio::time::sleep;
-
-use super::{Tally, draining, time_of};
 
 #[derive(Debug, Clone)]
 struct Item;
@@ -23,26 +22,8 @@ impl Reader {
     }
 
     #[call]
-    async fn own(&self, cx: &mut Cx<Self>) -> Pid<Self> {
-        let child = cx.child::<Self>(Arc::clone(&self.0), |child| child).await;
-        child.unwrap().pid().await.unwrap()
-    }
-
-    #[call]
-    fn read_ticks(&self, cx: &mut Cx<Self>) {
-        cx.stream(stream::repeat(ms(200)).then(sleep).map(|()| Item));
-    }
-
-    #[call]
     fn read_backlog(&self, len: u32, cx: &mut Cx<Self>) {
         cx.stream(stream::iter((0..len).map(|_| Item)));
-    }
-
-    /// Like a channel that is merged with an `IntervalStream`, this stream has a backlog and an endless `size_hint`.
-    #[call]
-    fn read_backlog_and_ticks(&self, cx: &mut Cx<Self>) {
-        let ticks = stream::repeat(secs(60)).then(sleep).map(|()| Item);
-        cx.stream(stream::iter(vec![Item; 30]).chain(ticks));
     }
 
     #[info]
@@ -61,59 +42,20 @@ impl Reader {
 }
 
 #[test]
-fn a_drain_waits_for_a_backlog_that_is_combined_with_an_interval() {
-    simulate(async |world| {
-        let node = draining(&world).await;
-        let tally = Arc::<Tally>::default();
-        let reader = node.spawn::<Reader>(Arc::clone(&tally)).await.unwrap();
-        reader.read_backlog_and_ticks().await.unwrap();
-
-        let took = time_of(node.shutdown()).await;
-        assert_eq!(tally.hops.load(SeqCst), 30);
-        assert!(took < secs(4), "{took:?}");
-    });
-}
-
-#[test]
-fn an_interval_holds_up_no_stop() {
-    for how in ["shutdown", "drain", "owner"] {
-        simulate(async |world| {
-            let node = draining(&world).await;
-            let owner = node.spawn::<Reader>(Arc::default()).await.unwrap();
-            let reader = owner.own().await.unwrap();
-            reader.read_ticks().await.unwrap();
-            sleep(secs(1)).await;
-
-            let took = match how {
-                "shutdown" => time_of(node.shutdown()).await,
-                "drain" => time_of(node.drain(&reader, secs(30))).await,
-                _ => time_of(node.drain(&owner, secs(30))).await,
-            };
-            assert!(took < secs(2), "{how}: {took:?}");
-        });
-    }
-}
-
-#[test]
-fn an_actor_that_moves_reads_its_backlog_or_reports_it_and_fails_no_call() {
-    for (how, len) in [("key", 20), ("key", 1000), ("singleton", 20), ("singleton", 1000)] {
+fn a_keyed_actor_that_moves_reads_its_backlog_or_reports_it_and_fails_no_call() {
+    for len in [20, 1000] {
         simulate(async |world| {
             let [a, b] = mesh(&world, ["a", "b"], |builder| builder.drain_within(secs(30))).await;
             let tally = Arc::<Tally>::default();
             for node in [&a, &b] {
                 let shared = Arc::clone(&tally);
-                let child = if how == "key" {
-                    Keyed::<Reader>::by(move |_| Arc::clone(&shared))
-                        .shards(1)
-                        .into_child("readers")
-                } else {
-                    spec::<Reader>(shared).cluster_name("reader")
-                };
+                let child = Keyed::<Reader>::by(move |_| Arc::clone(&shared))
+                    .shards(1)
+                    .into_child("readers");
                 supervise(node, child).await;
                 sleep(ms(500)).await;
             }
-            let reader: Ref<Reader> =
-                if how == "key" { b.keyed("readers").get("x") } else { b.names().get("reader") };
+            let reader: Ref<Reader> = b.keyed("readers").get("x");
             reader.read_backlog(len).await.unwrap();
 
             // Calls from another node make the actor move before its node is quiet.
@@ -124,8 +66,8 @@ fn an_actor_that_moves_reads_its_backlog_or_reports_it_and_fails_no_call() {
             });
 
             let is_reported = a.problems().iter().any(|problem| problem.kind == "StreamCutOff");
-            assert_eq!(tally.hops.load(SeqCst) == len, len == 20, "{how}: {tally:?}");
-            assert_eq!(is_reported, len > 20, "{how}");
+            assert_eq!(tally.hops.load(SeqCst) == len, len == 20, "{tally:?}");
+            assert_eq!(is_reported, len > 20);
         });
     }
 }

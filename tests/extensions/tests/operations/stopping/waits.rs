@@ -1,16 +1,14 @@
-//! A shutdown waits for the work that can finish, and for nothing else.
+//! A host of keyed actors that shuts down waits for the work that can finish, and for nothing else.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings::supervision::Shutdown;
+use starlings_fixtures::drain::{Tally, time_of};
 use starlings_fixtures::world::mesh;
 use starlings_fixtures::{ms, secs, simulate};
 use tokio::time::sleep;
-
-use super::{Tally, draining, time_of};
 
 const KEYS: u32 = 12;
 
@@ -46,25 +44,6 @@ impl Relay {
     async fn terminate(&mut self, _: &ExitReason) {
         sleep(ms(300)).await;
         self.0.terminated.fetch_add(1, SeqCst);
-    }
-}
-
-/// Is linked to the writer, and sends it two slow casts from its `terminate`.
-struct Flusher(Pid<Relay>);
-
-#[actor]
-impl Flusher {
-    async fn init(cx: &mut Cx<Self>) -> Self {
-        let writer = cx.node().get::<Relay>("writer").pid().await.unwrap();
-        cx.link(&writer);
-        Self(writer)
-    }
-
-    async fn terminate(&mut self, _: &ExitReason) {
-        self.0.work(secs(6)).unwrap();
-        self.0.work(secs(6)).unwrap();
-        // The writer is in its first handler when this actor exits.
-        sleep(ms(10)).await;
     }
 }
 
@@ -132,21 +111,5 @@ fn a_node_early_in_its_drain_holds_its_casts_for_the_next_host() {
 
         c.shutdown().await;
         assert_eq!(tally.hops.load(SeqCst), CASTS);
-    });
-}
-
-#[test]
-fn a_link_does_not_cut_off_a_slow_handler_within_its_shutdown_time() {
-    simulate(async |world| {
-        let node = draining(&world).await;
-        let tally = Arc::<Tally>::default();
-        let writer =
-            spec::<Relay>(Arc::clone(&tally)).name("writer").shutdown(Shutdown::After(secs(30)));
-        let tree = Supervisor::one_for_one().child(writer).child(spec::<Flusher>(()));
-        tree.start(&node).await.unwrap();
-
-        node.shutdown().await;
-        assert_eq!(tally.hops.load(SeqCst), 2);
-        assert_eq!(tally.terminated.load(SeqCst), 1);
     });
 }

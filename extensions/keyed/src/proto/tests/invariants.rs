@@ -1,9 +1,0 @@
-//! The invariants that simulated runs are checked against, one in each file.
-//!
-//! | property | source | file |
-//! |---|---|---|
-//! | a child has one instance among connected nodes, and shards are balanced | promises `keyed.one`, `keyed.even` | `single_instance` |
-//! | handoff state is read by another instance | promises `handoff.kept`, `handoff.merged` | `values_kept` |
-
-pub(super) mod single_instance;
-pub(super) mod values_kept;

@@ -1,0 +1,6 @@
+//! Keyed actors and residents that own children.
+
+mod passivation;
+mod places;
+mod steps;
+mod units;
