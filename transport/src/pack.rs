@@ -182,7 +182,7 @@ mod tests {
             frame::put_envelope(&envelope.to_vec().into(), &mut body);
         }
 
-        // Release 0.1.8 compresses the same body to another valid block.
+        // Another version of the compressor makes another valid block of the same body.
         let header = [0, 0, 0, 0, 0, 0, 0, 0x81, 0x35, 1, 0, 0];
         let frame_of = |len: u8, start: &[u8]| {
             [&[len], &header[..], start, &[0, 0xac, 2, 1, 0, 0xff, 0x14, 0x60], &[2; 6]].concat()

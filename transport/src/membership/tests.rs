@@ -198,8 +198,9 @@ async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
     forged.handle(Duration::ZERO, Input::Elapsed, &mut outbox);
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for output in outbox {
-        let Output::Send { to, bytes, .. } = output else { continue };
-        socket.send_to(&bytes, to.as_str()).await.unwrap();
+        let Output::Send { to, bytes } = output else { continue };
+        let encrypted = a.membership.cipher.encrypt(&bytes).unwrap();
+        socket.send_to(&encrypted, to.as_str()).await.unwrap();
     }
     let believes = |membership: &Membership<FakeRuntime>| {
         membership.members().iter().any(|(member, _)| *member == later)
@@ -248,6 +249,15 @@ async fn garbage_datagrams_are_counted_and_change_nothing() {
     let count = garbage.len() as u64;
     members[0].waits("the count of bad ones", |it| it.metrics().bad == count).await;
     members[0].counts(1).await;
+}
+
+/// Goal: members of 0.2.0, which choose by the refutation number, send nothing that this member would ignore.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
+async fn member_announces_that_it_reads_encrypted_datagrams() {
+    let members = Member::cluster(2).await;
+    let announced = members[0].membership.state.lock().refutation_of(&members[1].node.id());
+    assert!(announced >= Some(1 << 20), "{announced:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -73,7 +73,7 @@ fn view(node: &Node, without: &Node) -> BTreeSet<String> {
 
 /// The methods that a greeting lists.
 fn methods(greeting: &[u8]) -> Vec<[u8; 8]> {
-    // The checks that follow the keys are missing in the oldest recordings.
+    // The checks that follow the keys are not needed.
     postcard::take_from_bytes::<(Vec<String>, Vec<[u8; 8]>)>(greeting).unwrap().0.1
 }
 
@@ -139,8 +139,7 @@ fn bytes(hex: &str) -> Bytes {
     digits.map(|two| u8::from_str_radix(two, 16).unwrap()).collect()
 }
 
-/// Goal: the services understand the messages of each build that is recorded. The player greets as the current build,
-/// so this includes builds that are too old to connect.
+/// Goal: the services understand the messages of each build that is recorded.
 // promise: node.builds
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recorded_nodes_of_earlier_builds_are_understood_and_answered() {

@@ -2,7 +2,6 @@
 
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
-use super::forms::Form;
 use super::wire::Address;
 
 /// An event at a member.
@@ -26,14 +25,12 @@ pub enum Input {
 /// What the driver has to do or to know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Send a datagram. It may be lost.
+    /// Encrypt and send a datagram. It may be lost.
     Send {
         /// The address of the receiver.
         to: Address,
         /// The datagram.
         bytes: Vec<u8>,
-        /// Whether the driver encrypts it.
-        form: Form,
     },
     /// A member is up.
     Up {

@@ -15,7 +15,6 @@ use std::time::Duration;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::events::{Output, Reason};
-use super::forms::Form;
 use super::members::Status;
 use super::suspicion::Suspicion;
 use super::wire::{self, ACCUSERS_SENT, Fact, Message, Update};
@@ -48,7 +47,7 @@ impl State {
             let update = wire::encode(&later.update(&from.member.node));
             let mut datagram = wire::begin(&self.me, &Message::Gossip);
             datagram.extend_from_slice(&update);
-            self.seal_and_send(from.address.clone(), Form::read_by(from), datagram, outbox);
+            self.seal_and_send(from.address.clone(), datagram, outbox);
             return false;
         }
         let is_same = |incarnation| incarnation == from.member.incarnation;

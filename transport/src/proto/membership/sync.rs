@@ -8,7 +8,6 @@ use starlings_runtime::internal::ordered::OrdSet;
 
 use super::State;
 use super::events::Output;
-use super::forms::Form;
 use super::joining::Joining;
 use super::wire::{self, Address, BODY_BYTES_MAX, Fact, Message};
 
@@ -34,7 +33,6 @@ const DOWN_PINGS_AT_ONCE: usize = 8;
 #[derive(Debug)]
 pub(super) struct Transfer {
     to: Address,
-    form: Form,
     /// The last member of the table that was sent.
     after: Option<NodeId>,
 }
@@ -79,7 +77,7 @@ impl State {
         let sync = Message::Sync { digest: self.digest(), is_answer: false };
         for seed in absent {
             let datagram = wire::begin(&self.me, &sync);
-            self.seal_and_send(seed, Form::Both, datagram, outbox);
+            self.seal_and_send(seed, datagram, outbox);
         }
         self.ping_down_members(outbox);
         let pause = if is_alone { self.config.probe_interval } else { self.config.rejoin_interval };
@@ -139,8 +137,7 @@ impl State {
             self.metrics.dropped += 1;
             return;
         }
-        let (to, form) = (from.address.clone(), Form::read_by(from));
-        self.transfers.push_back(Transfer { to, form, after: None });
+        self.transfers.push_back(Transfer { to: from.address.clone(), after: None });
     }
 
     /// Sends parts of this node's table to members whose table differs.
@@ -164,7 +161,7 @@ impl State {
                 datagram.extend_from_slice(&update);
                 transfer.after = Some(node.clone());
             }
-            self.seal_and_send(transfer.to.clone(), transfer.form, datagram, outbox);
+            self.seal_and_send(transfer.to.clone(), datagram, outbox);
             if !is_done {
                 // Round-robin, so that a long transfer does not hold up the others.
                 self.transfers.push_back(transfer);

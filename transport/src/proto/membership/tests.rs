@@ -10,7 +10,6 @@ use crate::cookie::Cookie;
 use crate::wire::tests::instance;
 
 mod bounds;
-mod forms;
 mod memory;
 
 /// The tag of `body` under the cookie `secret`.
@@ -94,7 +93,7 @@ fn said(outputs: &[Output], to: &str) -> Vec<(Fact, Message, Vec<Update>)> {
     let seal = Seal::new(&cookie(), PURPOSE);
     let mut said = Vec::new();
     for output in outputs {
-        if let Output::Send { to: at, bytes, .. } = output
+        if let Output::Send { to: at, bytes } = output
             && at.as_str() == to
         {
             said.push(wire::decode(seal.open(bytes).unwrap()).unwrap());

@@ -38,8 +38,8 @@ struct Run {
 /// Goal: sessions satisfy the oracle under any faults, and at rest every pair of nodes has exactly one.
 /// Method: every twentieth seed runs twice more. There are 2 to 7 nodes, which keep dialing each other.
 /// On each node, four senders send short and long messages to five receivers, addressed by pid, name or reply slot. Some
-/// nodes close sessions that are idle for 100 to 1,000 ms, and need them again later; some speak an earlier version,
-/// which cannot close idle sessions. Nodes change their heartbeat settings, and their clocks differ and jump ahead.
+/// nodes close sessions that are idle for 100 to 1,000 ms, and need them again later.
+/// Nodes change their heartbeat settings, and their clocks differ and jump ahead.
 /// Firewalls and restarting proxies break connections and refuse dials, as crashes do.
 // promise: message.once
 // promise: node.events

@@ -69,7 +69,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
         }
     };
     // Each case has the reason for the close, the lane, and what the peer sends on that lane.
-    let cases: [(&str, u8, Vec<u8>); 28] = [
+    let cases: [(&str, u8, Vec<u8>); 27] = [
         (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
             packs(
@@ -138,11 +138,6 @@ async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
             "an acknowledgement is not allowed on connection 1 of the session",
             1,
             frame(0, FrameKind::Heartbeat, &[1, 0]),
-        ),
-        (
-            "frame type Receiving is not allowed in protocol version 10",
-            0,
-            frame(0, FrameKind::Receiving, b""),
         ),
         (
             "frame type Idle is not allowed on connection 1 of the session",

@@ -135,7 +135,7 @@ async fn a_detour_hides_messages_even_from_its_middle_node() {
 }
 
 /// Gossip carries only names and addresses, and cannot be turned to plain text. So the secret is the seed's name,
-/// and the control is the name of the node that asks to join.
+/// and the control is that the relay has recorded datagrams at all.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gossip_hides_members() {
     let recording = Recording::default();
@@ -155,7 +155,8 @@ async fn gossip_hides_members() {
     // Only gossip can tell the joiner at which address this name is.
     until(DEADLINE, async || joiner.connect_to(seed.name()).await.is_ok()).await.unwrap();
     recording.assert_matches(Encryption::On);
-    assert!(recording.has(joiner.name().as_str()));
+    assert!(!recording.has(joiner.name().as_str()));
+    assert!(!recording.is_empty());
 }
 
 /// The shell cannot turn encryption off, so the control is the node's name in the handshake.

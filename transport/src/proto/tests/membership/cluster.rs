@@ -58,7 +58,7 @@ fn sent(outputs: impl IntoIterator<Item = Output>, to: usize) -> Vec<Vec<u8>> {
     let to = address(to);
     let mut all = Vec::new();
     for output in outputs {
-        if let Output::Send { to: at, bytes, .. } = output
+        if let Output::Send { to: at, bytes } = output
             && at == to
         {
             all.push(bytes);

@@ -256,7 +256,7 @@ impl Net {
             self.oracle.ended(self.now, host, true);
         }
         for output in self.ask(host, input) {
-            if let Output::Send { to, bytes, .. } = output {
+            if let Output::Send { to, bytes } = output {
                 self.transmit(host, index(&to), bytes);
                 continue;
             }

@@ -15,7 +15,7 @@ use crate::proto::session::{
 };
 use crate::wire::{
     After, CONTROL_LANE, Goodbye, Handshake, Hello, Idle, NewPulse, Opening, Pulse, SERVICE_LANES,
-    SESSION_VERSION_MIN, SocketEnds, Versions,
+    SocketEnds, Versions,
 };
 
 mod paths;
@@ -234,10 +234,6 @@ impl Live {
 impl Node {
     pub(crate) fn new(me: NodeInstance, mut random: Random, first: ConnectionId) -> Self {
         let pulse = any_pulse(&mut random);
-        let versions = match random.chance(100) {
-            true => Versions { max: SESSION_VERSION_MIN, ..Versions::ALL },
-            false => Versions::ALL,
-        };
         let (shortest, longest) = (Duration::from_millis(100), Duration::from_millis(1000));
         let close_idle = random.chance(600).then(|| random.between(shortest, longest));
         let patience =
@@ -248,7 +244,7 @@ impl Node {
             peers: peers::State::new(me.node.clone(), HANDSHAKE_TIMEOUT),
             party: Party {
                 me,
-                versions,
+                versions: Versions::ALL,
                 hidden: false,
                 pulse,
                 lanes: LANES,

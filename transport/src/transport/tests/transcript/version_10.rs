@@ -1,11 +1,35 @@
-//! Version 10 adds resuming. These nodes do not offer it, so their frames are those of version 9. These bytes must not change.
+//! Version 10, whose handshake a node still completes. Version 11 has the same frames. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 
-use super::{Lane, Recording, version_9};
+use super::{Lane, Recording};
 
-pub(super) const RECORDING: Recording<4> =
-    Recording { version: 10, lanes: LANES, ..version_9::RECORDING };
+pub(super) const RECORDING: Recording<4> = Recording {
+    version: 10,
+    channel: Some([5; 32]),
+    lanes: LANES,
+    idle: Some(["0a000000 02000000 07 00 03 01 00 02", "06000000 03000000 07 02"]),
+    goodbyes: [
+        "06000000 03000000 03 03",
+        "06000000 01000000 03 03",
+        "06000000 00000000 03 03",
+        "06000000 02000000 03 03",
+    ],
+};
+
+/// On the control lane: the acknowledgement of one frame of the user lane and none of the service lane, and then the
+/// confirmation of the bulk lane's message.
+pub(super) const DELIVERED: &str = "08000000 00000000 02 02 01 00  06000000 01000000 05 00";
+
+pub(super) const PULSE_ANSWER: &str = "0a000000 02000000 06 e807 8827 01";
+
+/// The answers to the goodbyes, on each lane.
+pub(super) const GOODBYE_ANSWERS: [&str; 4] = [
+    "06000000 04000000 03 03",
+    "06000000 01000000 03 03",
+    "06000000 00000000 03 03",
+    "06000000 00000000 03 03",
+];
 
 const LANES: [Lane; 4] = [
     Lane {
