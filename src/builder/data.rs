@@ -40,8 +40,8 @@ impl NodeBuilder {
     /// A [`TablesConfig`] must have a file, or else say `in_memory`. Without this option, whatever needs the tables fails with
     /// `NoTables`. Neither the start of the node nor `ready` waits for a quorum.
     #[cfg(feature = "tables")]
-    pub fn tables(mut self, config: impl Into<TablesConfig>) -> Self {
-        self.tables = Some(config.into());
+    pub fn tables(mut self, config: TablesConfig) -> Self {
+        self.tables = Some(config);
         self
     }
 

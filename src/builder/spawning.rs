@@ -80,8 +80,7 @@ impl NodeBuilder {
     ///
     /// A placement chooses among the nodes that have room. A child that finds none is pending, and gets a place in its turn.
     /// A plain `node.on(..).spawn(..)` fails with `Overloaded` instead, which is safe to retry. Both count even if they come from
-    /// this node, whereas `node.spawn` and the children from `spec` and `cx.child` do not. The children of a supervisor on a node
-    /// of release 0.1.8 take places, but are never refused.
+    /// this node, whereas `node.spawn` and the children from `spec` and `cx.child` do not.
     ///
     /// With 0 places, the node fails to start with [`StartNodeError::NoPlaces`](super::StartNodeError::NoPlaces).
     ///

@@ -57,11 +57,6 @@ pub enum KeyedError {
         "the keyed actors have left this node, but not all of its casts were delivered: `Node::dead_letters` reports those that were dropped, and another call of `evacuate_keys` waits for those that are still queued"
     )]
     Undelivered,
-    /// Never returned, because every supported release can passivate an actor on request.
-    #[error(
-        "{0} hosts this key, but runs Starlings 0.1.2 or earlier, which cannot passivate an actor on request: upgrade that node"
-    )]
-    Unsupported(NodeId),
     /// A resident already has this id, and keeps running.
     #[error("a resident already has the id {0:?}: stop it first, or choose another id")]
     InUse(String),
@@ -93,7 +88,6 @@ impl KeyedError {
             Self::BadKind
             | Self::BadKey(_)
             | Self::Mismatch(_)
-            | Self::Unsupported(_)
             | Self::InUse(_)
             | Self::BadArguments(_)
             | Self::TooLarge { .. } => false,
@@ -126,7 +120,6 @@ impl KeyedError {
             Self::Start(_) => "Start",
             Self::Unconfirmed => "Unconfirmed",
             Self::Undelivered => "Undelivered",
-            Self::Unsupported(_) => "Unsupported",
             Self::InUse(_) => "InUse",
             Self::BadArguments(_) => "BadArguments",
             Self::TooLarge { .. } => "TooLarge",

@@ -258,7 +258,7 @@ impl<A: Spawnable> Keyed<A> {
     /// wins. A change is a new checkpoint; without checkpoints, the host must guess, and may be wrong. The winner receives the other's
     /// state as a [`HandedOn`](starlings_runtime::HandedOn) event. Such a state may repeat history that the instance already has.
     /// An instance that began with nothing when its node was lost, and has recorded no checkpoint, instead restarts from the
-    /// state that this node brings back. While a host runs 0.1.8, only the sides decide.
+    /// state that this node brings back.
     ///
     /// A host counts as being on the smaller side, for up to an hour, if one fault has cost it more hosts than remain.
     /// Losses that are more than 10 s apart count as separate faults, and the earlier ones only break a tie. So if five or

@@ -172,15 +172,3 @@ impl TablesConfig {
         Ok(list)
     }
 }
-
-impl<T: AsRef<str>, const N: usize> From<[T; N]> for TablesConfig {
-    fn from(nodes: [T; N]) -> Self {
-        Self::voters(nodes)
-    }
-}
-
-impl<T: AsRef<str>> From<Vec<T>> for TablesConfig {
-    fn from(nodes: Vec<T>) -> Self {
-        Self::voters(nodes)
-    }
-}

@@ -164,12 +164,6 @@ pub enum TableError {
         "this node has no replica of the tables, because the Raft group is full: read with `fetch` or in a transaction, or use a node that has a replica"
     )]
     NoReplica,
-    /// No longer returned, because a node refuses peers that are too old for an operation. The text names such a replica.
-    #[error(
-        "this operation needs release 0.1.3 or later on every replica, but {} runs an earlier release or has not been reached: upgrade or start that node",
-        Escaped(.0)
-    )]
-    NotUpgraded(String),
     /// The sum of an [`add`](crate::Table::add) does not fit in an `i64`. The text names the row.
     #[error("cannot add to {}: the sum would overflow an i64", Escaped(.0))]
     Overflow(String),
@@ -198,12 +192,6 @@ pub enum TableError {
     /// says why, and what to do.
     #[error("this node's store does not hold the saved state: {}", Escaped(.0))]
     WrongStore(String),
-    /// This node cannot run durable actors, because the named node of 0.1.8 uses its store in the format
-    /// [`Embedded`](crate::store::DurableFormat::Embedded). The store is unchanged.
-    #[error(
-        "durable actors need a store with rows, but {0} runs release 0.1.8 and uses this one unswitched: take a backup and run `starlings attach {0} durable switch`, or stop all nodes of 0.1.8"
-    )]
-    NotSwitched(String),
     /// The node was given no tables, or no place for their rows. The text says what to set.
     #[error("this node has no tables: {}", Escaped(.0))]
     NoTables(String),
@@ -263,14 +251,13 @@ impl TableError {
             Self::PersistFailed => "PersistFailed",
             Self::CannotHoldReplies => "CannotHoldReplies",
             Self::NoReplica => "NoReplica",
-            Self::NotUpgraded(_) | Self::Voters(VotersError::NotUpgraded(_)) => "NotUpgraded",
+            Self::Voters(VotersError::NotUpgraded(_)) => "NotUpgraded",
             Self::Overflow(_) => "Overflow",
             Self::Backup { .. } => "Backup",
             Self::Database(_) => "Database",
             Self::OtherStore => "OtherStore",
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
-            Self::NotSwitched(_) => "NotSwitched",
             Self::NoTables(_) => "NoTables",
             Self::UntrackedRead => "UntrackedRead",
             Self::Voters(VotersError::NotConnected(_)) => "NotConnected",

@@ -61,7 +61,7 @@ impl ByName {
         check: Check<'_>,
     ) -> Self {
         Self {
-            key: Self::key_of(type_name, method),
+            key: method_key_of(type_name, &format!("{method} by name"), &[], &Shape::of::<()>()),
             type_key: method_key_of(type_name, "", &[], &Shape::of::<()>()),
             names,
             trusts_version: true,
@@ -72,10 +72,6 @@ impl ByName {
             definition: OnceLock::new(),
             comparisons: Mutex::default(),
         }
-    }
-
-    pub(crate) fn key_of(type_name: &str, method: &str) -> MethodKey {
-        method_key_of(type_name, &format!("{method} by name"), &[], &Shape::of::<()>())
     }
 
     /// Returns a hash of the method's types and of the names of its arguments, given its positional key.

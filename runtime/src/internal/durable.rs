@@ -21,10 +21,9 @@ pub use crate::remote::sender::after_yield;
 pub use crate::routing::detour::{BoxedReply, Detour};
 pub use crate::routing::node_refs::without_node_refs;
 use crate::routing::reference::Target;
-pub use crate::supervisor::DurableCheck;
 use crate::{
-    Actor, AnyPid, BoxFuture, Cx, DeadLetterReason, ExitReason, Info, Node, NodeId, NodeInstance,
-    RefCall, WireError,
+    Actor, AnyPid, BoxFuture, Cx, DeadLetterReason, ExitReason, Info, Node, NodeId, RefCall,
+    WireError,
 };
 
 #[forward_to(Node)]
@@ -35,7 +34,6 @@ pub trait NodeForDurable {
     fn hosts_of(&self, actor: Recipient<'_>) -> Vec<AnyPid>;
     fn report_dead_letter(&self, to: Recipient<'_>, method: &str, reason: &DeadLetterReason);
     fn kill_for(&self, pid: &AnyPid, reason: ExitReason);
-    fn earlier_peers(&self) -> Vec<NodeInstance>;
     fn has_lost_node(&self, node: &NodeId) -> bool;
     fn delay_successors(&self, until: BoxFuture<'static, ()>);
     fn has_transport(&self) -> bool;

@@ -50,9 +50,7 @@ impl Node {
 
         self.own_peer().lifecycle.note_delayed_starts();
         for peer in self.routing_peers() {
-            if peer.session().is_some_and(|session| session.schemas.accepts_ahead) {
-                peer.send_notice(LaneKey::RETURNS, &Header::StartsDelayed);
-            }
+            peer.send_notice(LaneKey::RETURNS, &Header::StartsDelayed);
         }
     }
 

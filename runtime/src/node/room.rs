@@ -14,9 +14,6 @@ use crate::ordered::{OrdMap, OrdSet};
 use crate::remote::wire::Evacuation;
 use crate::spawn::Options;
 
-/// A capability flag: this node reads `Header::Places` and `Header::Evacuation`, and its children can wait for a place.
-const PLACES: &str = ".places";
-
 /// Precedes `LIMIT:TYPE` in a greeting.
 const LIMIT_PREFIX: &str = ".limit:";
 
@@ -26,8 +23,6 @@ const EVACUATION_PREFIX: &str = ".evacuation:";
 /// What a peer's greeting says about its room.
 #[derive(Debug, Default)]
 pub(crate) struct AnnouncedRoom {
-    /// See [`PLACES`].
-    pub(crate) knows_places: bool,
     pub(crate) limits: OrdMap<String, usize>,
     pub(crate) evacuation: Evacuation,
 }
@@ -35,7 +30,7 @@ pub(crate) struct AnnouncedRoom {
 impl AnnouncedRoom {
     /// Removes its flags from the names in a greeting. A malformed one is ignored.
     pub(super) fn take_from(names: &mut OrdSet<String>) -> Self {
-        let mut room = Self { knows_places: names.remove(PLACES), ..Self::default() };
+        let mut room = Self::default();
         names.retain(|name| !room.read_flag(name));
         room
     }
@@ -80,7 +75,7 @@ impl fmt::Debug for HeldPlace {
 impl Node {
     /// The flags of this node's greeting.
     pub(crate) fn room_flags(&self) -> Vec<String> {
-        let mut flags = vec![PLACES.to_owned()];
+        let mut flags = Vec::new();
         for (type_name, count) in &self.types().limits {
             flags.push(format!("{LIMIT_PREFIX}{count}:{type_name}"));
         }

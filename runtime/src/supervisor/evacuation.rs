@@ -54,8 +54,7 @@ impl Node {
     ///
     /// This returns when those moves are done, or after two minutes. [`Node::placed_children`] then says what is left. A
     /// permanent child that has found no room moves as soon as there is some. The evacuation lasts until
-    /// [`Node::resume_children`] is called or the node restarts. It does not affect plain spawns, `Placement::Here`, or the
-    /// supervisors of nodes that run release 0.1.8.
+    /// [`Node::resume_children`] is called or the node restarts. It does not affect plain spawns or `Placement::Here`.
     ///
     /// # Cancel safety
     /// Once polled, the evacuation continues even if the future is dropped.
@@ -65,7 +64,7 @@ impl Node {
         let ask = |peer: &Arc<Peer>| {
             peer.ask(self, LaneKey::RETURNS, |call| Header::Evacuation { state, call: Some(call) })
         };
-        let answers: Vec<_> = self.peers_with_places().iter().map(ask).collect();
+        let answers: Vec<_> = self.connected_peers().iter().map(ask).collect();
 
         // The moves must begin even if this future is dropped.
         let own_moves = self.run(move_children_off(self.clone(), Arc::clone(self.own_peer())));
@@ -82,7 +81,7 @@ impl Node {
     pub fn resume_children(&self) {
         if self.own_peer().lifecycle.evacuation().is_evacuated() {
             let state = self.set_evacuated(false);
-            for peer in self.peers_with_places() {
+            for peer in self.connected_peers() {
                 peer.send_notice(LaneKey::RETURNS, &Header::Evacuation { state, call: None });
             }
         }
@@ -126,7 +125,7 @@ impl Node {
     /// Tells a new peer of this node's evacuation, which may have begun or ended since the greeting was made.
     pub(super) fn repeat_evacuation(&self, peer: &Arc<Peer>) {
         let state = self.own_peer().lifecycle.evacuation();
-        if state != Evacuation::default() && knows_places(peer) {
+        if state != Evacuation::default() {
             peer.send_notice(LaneKey::RETURNS, &Header::Evacuation { state, call: None });
         }
     }
@@ -153,16 +152,6 @@ impl Node {
         places.on_nodes_changed(&|_| true);
         state
     }
-
-    fn peers_with_places(&self) -> Vec<Arc<Peer>> {
-        let mut peers = self.connected_peers();
-        peers.retain(|peer| knows_places(peer));
-        peers
-    }
-}
-
-fn knows_places(peer: &Peer) -> bool {
-    peer.session().is_some_and(|session| session.schemas.room.knows_places)
 }
 
 /// Has the supervisors of `node` move their children off `host`, and waits until they have moved those that they can.

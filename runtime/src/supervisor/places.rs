@@ -149,12 +149,7 @@ impl Places {
     ) -> Option<HeldPlace> {
         let claimant = match &options.parent {
             Some(parent) if options.has_supervisor_on_any_node() => {
-                let session = parent.home().session();
-                if session.is_some_and(|session| !session.schemas.room.knows_places) {
-                    Claimant::OldSupervisor
-                } else {
-                    Claimant::Supervisor(parent.node())
-                }
+                Claimant::Supervisor(parent.node())
             }
             Some(_) | None => Claimant::PlainSpawn,
         };
@@ -279,9 +274,7 @@ impl Places {
                 self.on_notice(&type_name, to, notice);
             }
             QueueOutput::Send(Addressed { to, notice }) => {
-                // The node may have restarted with an earlier release.
                 if let Some(peer) = self.own_peer.owner().and_then(|node| node.connected_peer(&to))
-                    && peer.session().is_some_and(|session| session.schemas.room.knows_places)
                 {
                     let type_name = type_name.to_string();
                     peer.send_notice(LaneKey::RETURNS, &Header::Places { type_name, notice });

@@ -24,11 +24,6 @@ pub struct SupervisorSpec {
     pub(super) reports_ends: bool,
 }
 
-/// An extension of a node that can refuse the start of a tree with a durable actor. A keyed actor or a standby starts too late to
-/// fail a rollout.
-#[derive(Debug)]
-pub struct DurableCheck(pub fn(Node) -> BoxFuture<'static, crate::actor::Result<()>>);
-
 impl SupervisorSpec {
     /// Creates a supervisor that restarts only the child that exited.
     #[must_use]

@@ -134,8 +134,6 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later durable::discard: "durable discard" "ID [NODE]" "deletes a listed message, without undoing its sender's changes; returns false if it is gone";
     later durable::force_discard: "durable force-discard" "ID [NODE]" "deletes a message whose receiver cannot confirm a discard; the receiver may restart, and a message for another store or from before the switch may still take effect";
     later durable::forget_keys: "durable forget-keys" "KIND COUNT [NODE]" "deletes the COUNT idempotency keys of a kind that expire soonest, so a retry of their calls runs again; for a singleton, KIND is /NAME";
-    later durable::switch: "durable switch" "[NODE]" "switches a store of release 0.1.4 to rows, for good; run it on a node of 0.1.8 before a rolling upgrade";
-    later durable::is_switched: "durable is-switched" "[NODE]" "shows whether the store keeps messages and idempotency keys as rows";
 
     ["Jobs"]
     later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report jobs filter state=dead` lists the ids";

@@ -117,11 +117,6 @@ impl Candidates {
         VIEW_WAIT_MAX.min(VIEW_WAIT_PER_HOST * further)
     }
 
-    /// Whether all of them host residents, and raise the ranks of those that change.
-    pub(super) fn have_rising_ranks(&self) -> bool {
-        self.0.values().all(|(_, offer)| offer.has_rising_ranks)
-    }
-
     /// Whether pinned shards keep one of those that stay above its share.
     pub(super) fn is_any_pinned(&self) -> bool {
         self.0.values().any(|(_, offer)| offer.stays && offer.is_pinned)

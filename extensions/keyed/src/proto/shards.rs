@@ -67,8 +67,6 @@ pub(super) struct Shards {
     /// The hosts that have withdrawn as planned while others are lost. If they resume, they replace none of those.
     withdrawn: OrdSet<NodeInstance>,
     majority: Majority,
-    /// Whether the ranks of all candidates rose before their latest change.
-    do_ranks_rise: bool,
     all: Vec<Entry>,
     elections: Turns<Shard>,
     /// When shards that open or close are to be looked at.
@@ -195,7 +193,6 @@ impl Shards {
             side: Side::default(),
             withdrawn: OrdSet::new(),
             majority: Majority::new(now),
-            do_ranks_rise: false,
             all,
             elections,
             timers,
@@ -225,14 +222,7 @@ impl Shards {
         changes: &mut names::Outbox,
     ) -> Result<(), NameError> {
         let shape = self.shape.clone();
-        let offer = Offer {
-            shape,
-            stays: true,
-            view: 0,
-            is_pinned: false,
-            has_rising_ranks: true,
-            lack: None,
-        };
+        let offer = Offer { shape, stays: true, view: 0, is_pinned: false, lack: None };
         names.register(now, self.own_name(), &self.host, offer.to_metadata(), changes)
     }
 
@@ -404,7 +394,6 @@ impl Shards {
             self.update_status(cx, changed);
             self.update_side(cx, changed);
         }
-        self.do_ranks_rise = cx.candidates.have_rising_ranks();
         if have_changed {
             let has_gone = !cx.candidates.staying().any(|host| Some(host) == changed);
             let quiet = if has_gone && self.has_checkpoints { LONG_QUIET } else { QUIET };
@@ -499,7 +488,8 @@ impl Shards {
             }
             self.majority.on_joined(cx.now, changed.node(), &hosts);
         } else if !is_connected(changed.instance()) {
-            if self.side.begin_fault(cx.now, self.do_ranks_rise) {
+            let is_new_fault = self.side.begin_fault(cx.now);
+            if is_new_fault && self.shape.has_residents {
                 self.order(cx, Order::Fault);
             }
             self.side.on_lost(cx.now, present);
@@ -554,7 +544,7 @@ impl Shards {
         let stays = self.status == Status::Active;
         let (view, is_pinned) = (cx.candidates.view(), self.is_pinned);
         let lack = self.majority.lack(cx.now);
-        let offer = Offer { shape, stays, view, is_pinned, has_rising_ranks: true, lack };
+        let offer = Offer { shape, stays, view, is_pinned, lack };
         let _ = cx.names.set_metadata(cx.now, &self.own_name(), offer.to_metadata(), cx.changes);
     }
 

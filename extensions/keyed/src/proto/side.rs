@@ -41,8 +41,6 @@ pub(crate) struct Side {
     contested_until: Duration,
     /// Counts the faults. The losses that follow each other within [`DOUBT`] are one fault.
     faults: u64,
-    /// Whether the ranks of all hosts rose before the latest fault.
-    do_ranks_rise: bool,
 }
 
 /// The rank of a shard that has had no owner. It falls with time, so a node that starts alone never outranks a cluster.
@@ -61,19 +59,18 @@ impl Side {
     }
 
     /// Precedes [`Self::on_lost`]. Returns whether the loss begins a new fault, in which ranks rise.
-    pub(super) fn begin_fault(&mut self, now: Duration, do_ranks_rise: bool) -> bool {
+    pub(super) fn begin_fault(&mut self, now: Duration) -> bool {
         let is_new = self.is_sure(now);
         if is_new {
             self.faults += 1;
-            self.do_ranks_rise = do_ranks_rise;
         }
-        is_new && do_ranks_rise
+        is_new
     }
 
-    /// Returns the number of the fault, while a resident may have a second instance and ranks rise.
+    /// Returns the number of the fault, while a resident may have a second instance.
     pub(crate) fn fault(&self, now: Duration) -> Option<u64> {
         let may_have_rivals = self.has_lost_hosts(now) || !self.is_sure(now);
-        (may_have_rivals && self.do_ranks_rise).then_some(self.faults)
+        may_have_rivals.then_some(self.faults)
     }
 
     pub(super) fn on_joined(&mut self, now: Duration, present: usize) {

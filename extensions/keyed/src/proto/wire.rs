@@ -155,9 +155,6 @@ pub(super) struct Offer {
     /// Whether it has more than its share because its shards are pinned.
     #[serde(skip)]
     pub(super) is_pinned: bool,
-    /// Whether its ranks rise with changes. Those of 0.1.8 do not.
-    #[serde(skip)]
-    pub(super) has_rising_ranks: bool,
     #[serde(skip)]
     pub(super) lack: Option<Lack>,
 }
@@ -170,6 +167,9 @@ pub(super) struct Lack {
     /// The hashes of the names of some hosts that it has lost.
     pub(super) lost: Vec<u64>,
 }
+
+/// Follows a [`ResidentsOffer`]. Hosts of 0.2.0 raise the ranks of changed residents only if all hosts say this.
+const HAS_RISING_RANKS: bool = true;
 
 /// Follows the [`Offer`] of a host of residents.
 #[derive(Serialize, Deserialize)]
@@ -208,8 +208,8 @@ impl Offer {
         if let Ok((Some(ResidentsOffer { is_pinned }), later)) = postcard::take_from_bytes(rest) {
             offer.shape.has_residents = true;
             offer.is_pinned = is_pinned;
-            if let Ok((appended, _later)) = postcard::take_from_bytes(later) {
-                (offer.has_rising_ranks, offer.lack) = appended;
+            if let Ok(((_, lack), _later)) = postcard::take_from_bytes::<(bool, _)>(later) {
+                offer.lack = lack;
             }
         }
         if (1..=SHARDS_MAX).contains(&offer.shape.slots) { Some(offer) } else { None }
@@ -218,7 +218,7 @@ impl Offer {
     pub(super) fn to_metadata(&self) -> Metadata {
         if self.shape.has_residents {
             let residents = ResidentsOffer { is_pinned: self.is_pinned };
-            metadata(&(self, Some(residents), self.has_rising_ranks, &self.lack))
+            metadata(&(self, Some(residents), HAS_RISING_RANKS, &self.lack))
         } else {
             metadata(self)
         }
@@ -253,7 +253,6 @@ mod tests {
             stays: true,
             view: 9,
             is_pinned: false,
-            has_rising_ranks: true,
             lack: Some(Lack { left_ms: 5, lost: vec![6] }),
         };
         assert_eq!(offer.to_metadata().as_bytes(), b"\x80\x08\x01c\x01\x09");

@@ -25,7 +25,7 @@ pub enum DurableError {
     /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
-    /// The actor runs on a node of 0.1.8 whose store is not switched to rows, and has reached a limit of that format. Nothing has changed.
+    /// The actor has not taken the request at present. Nothing has changed.
     #[error(
         "the actor has no room for another idempotency key, or its outbox is full: retry later, or lower `idempotency_secs`"
     )]
@@ -126,7 +126,7 @@ impl<A: Durable, R: Serialize + DeserializeOwned + 'static> Idempotent<R> for Re
                 Response::Refused(why) => Err(DurableError::Failed(why)),
                 Response::RequestIdsFull => Err(DurableError::RequestIdsFull),
                 Response::BacklogFull => Err(DurableError::BacklogFull),
-                Response::Full
+                Response::Reserved
                 | Response::Done
                 | Response::NotBegun
                 | Response::Ended(_)

@@ -4,14 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::internal::durable::DurableCheck;
-use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{
     CallError, ChildSpec, Cx, Node, NodeId, REF_TIMEOUT_DEFAULT, RefError, Reply, actor, spec,
 };
 use tokio::sync::Semaphore;
 
-use super::format::check_tree;
 use super::ledger::Address;
 use super::receiver::is_lasting;
 use super::stored::decode;
@@ -20,7 +17,6 @@ use super::wire::{Request, Response, encode};
 use super::{DurableError, Undelivered};
 use crate::creation::{Created, Part};
 use crate::service::Tables;
-use crate::store::DurableFormat;
 
 /// The local name of the server, the same on all nodes.
 const CONTROLLER: &str = "starlings.durable";
@@ -35,9 +31,9 @@ pub enum Control {
     Retry(String),
     /// Calls [`Undelivered::discard`] on the message with this id.
     Discard(String),
-    /// Asks whether the store has the format [`DurableFormat::Rows`].
+    /// Is refused. Only a shell of 0.2.0 sends it, but the variants are part of the method's key.
     IsSwitched,
-    /// Switches the store to rows.
+    /// Is refused, like `IsSwitched`.
     Switch,
     /// Calls [`Undelivered::force_discard`] on the message with this id.
     ForceDiscard(String),
@@ -58,7 +54,7 @@ impl Control {
     /// Has `target` carry out this control. The inner error says why it has failed there.
     ///
     /// # Errors
-    /// `NoProc` if that node runs an earlier release or was built without tables, and any other [`CallError`].
+    /// `NoProc` if that node was built without tables, and any other [`CallError`].
     pub async fn run_on(
         self,
         node: &Node,
@@ -98,22 +94,16 @@ impl Control {
                 let Some(message) = find(tables, id).await? else { return Ok(false) };
                 message.force_discard().await
             }
-            Self::IsSwitched => Ok(tables.durable_format().await? == DurableFormat::Rows),
-            Self::Switch => {
-                tables.durable_format().await?;
-                tables.switch_to_rows().await?;
-                // The outboxes must be converted even if no node runs durable actors.
-                Upkeep::join(tables.node(), &[]);
-                Ok(true)
-            }
+            Self::IsSwitched | Self::Switch => Err(DurableError::Failed(
+                "this command is removed: a node that runs durable actors switches its store by itself".to_owned(),
+            )),
         }
     }
 }
 
 #[actor(name = "starlings.durable", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl Controller {
-    fn init(cx: &mut Cx<Self>) -> Self {
-        cx.node().extension(|| DurableCheck(|node| Box::pin(check_tree(node))));
+    fn init() -> Self {
         Self { permits: Arc::new(Semaphore::new(CONTROLS_MAX)) }
     }
 

@@ -144,7 +144,7 @@ impl Tables {
         let mut was_logged = false;
         let mut report = |error: TableError| {
             // An outage is reported elsewhere, and ends by itself.
-            if matches!(error, TableError::NotSwitched(_) | TableError::Database(_)) {
+            if matches!(error, TableError::Database(_)) {
                 let problem = Problem::error("StoreUnusable", "durable actors", &error);
                 report_error!(self.node(), problem, is_logged: !was_logged,
                     "the store of durable actors cannot be converted to rows; this is retried",

@@ -1,17 +1,11 @@
 //! Which [`DurableFormat`] a store has, and the switch to rows. [`conversion`](super::conversion) then converts the records.
 //!
-//! Invariant: an instance handles no message until the store has rows. An instance of 0.1.8 reads the format after its takeover, so
-//! once an actor has used rows, all its later instances do.
-//!
-//! The switch cannot be undone, and restarts the durable actors of 0.1.8, so it is left to the operator while such a node is connected.
-//! A node that is cut off goes unnoticed, but loses nothing: it finds the store as if the operator had switched it.
+//! Invariant: an instance handles no message until the store has rows. The switch cannot be undone.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use starlings_runtime::internal::durable::NodeForDurable;
 use starlings_runtime::internal::services::NodeForServices;
-use starlings_runtime::{ExitReason, Node};
 use tokio::time::timeout;
 
 use super::DurableError;
@@ -21,7 +15,6 @@ use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
-use crate::state::custody::peer_with_same_store;
 use crate::store::DurableFormat;
 use crate::table::catalog::{DURABLE_META, HAS_ROWS, IS_NEW, LIVES, STATES, STAYS_EMBEDDED};
 use crate::table::fetch::{Direction, Wanted};
@@ -36,9 +29,7 @@ struct Known {
 impl Tables {
     /// Returns how this node's tables or database keep the messages and idempotency keys of durable actors.
     ///
-    /// A node that runs durable actors switches its store to `Rows` for good, and converts the records in the background. While a
-    /// connected node of 0.1.8 uses the store as `Embedded`, a supervisor with a durable actor fails to start instead, with the
-    /// text of [`TableError::NotSwitched`].
+    /// A node that runs durable actors switches its store to `Rows` for good, and converts the records in the background.
     ///
     /// # Errors
     /// `NoQuorum` or `Database`.
@@ -60,7 +51,7 @@ impl Tables {
             DurableFormat::Rows => Ok(true),
             DurableFormat::Undecided => Ok(false),
             DurableFormat::Embedded => Err(DurableError::Failed(
-                "the store is not switched to rows: start a node that runs durable actors, or run `durable switch` in the shell".to_owned(),
+                "the store is not switched to rows: start a node that runs durable actors, which switches it".to_owned(),
             )),
         }
     }
@@ -78,18 +69,10 @@ impl Tables {
             DurableFormat::Rows => return Ok(()),
             DurableFormat::Undecided => {}
             DurableFormat::Embedded => {
-                self.check_no_earlier_user().await?;
                 tracing::info!(node = %self.node().name(), "switching the store of durable actors to rows");
             }
         }
         self.raise_to_rows().await
-    }
-
-    async fn check_no_earlier_user(&self) -> Result<(), TableError> {
-        match peer_with_same_store(self.node(), &self.node().earlier_peers()).await {
-            Some(peer) => Err(TableError::NotSwitched(peer.node.to_string())),
-            None => Ok(()),
-        }
     }
 
     /// Reads the format as of this node's latest write, or later.
@@ -125,19 +108,6 @@ impl Tables {
     fn known_format(&self) -> Arc<Known> {
         self.node().extension(Known::default)
     }
-}
-
-/// Refuses a tree with durable actors that this node could not start. If the store does not answer, the actors check it later.
-pub(super) async fn check_tree(node: Node) -> Result<(), ExitReason> {
-    if node.earlier_peers().is_empty() {
-        return Ok(());
-    }
-
-    let tables = Tables::of(&node);
-    if matches!(tables.durable_format().await, Ok(DurableFormat::Embedded)) {
-        tables.check_no_earlier_user().await.map_err(ExitReason::error)?;
-    }
-    Ok(())
 }
 
 pub(super) fn format_in(View { rows, .. }: &View) -> DurableFormat {

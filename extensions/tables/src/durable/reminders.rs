@@ -142,17 +142,10 @@ impl Instance {
             self.state.lock().book().tickets.iter().find(|kept| kept.id == due.ticket).cloned();
         let Some(Ticket { reminder, .. }) = kept else { return Response::NoTicket };
 
-        let occurrence = match &due.proof {
-            Proof::End(occurrence) => Some(occurrence),
-            Proof::None => None,
-            Proof::Memo(_) => {
-                return Response::Refused("the actor's node must run `Reminders`".to_owned());
-            }
-        };
-
+        let Proof::End(occurrence) = &due.proof;
         let commits_before = self.state.lock().output.persisted();
-        let mut counts = occurrence.is_none();
-        MISSED.set(occurrence.map_or(0, |occurrence| occurrence.missed));
+        let mut counts = false;
+        MISSED.set(occurrence.missed);
         let reply = turn(&mut |is_err| {
             if !is_err {
                 counts = true;
@@ -183,13 +176,8 @@ impl Instance {
     }
 
     /// Uses the ticket up. If the handler has revoked it, by cancelling or replacing its own reminder, that has no successor.
-    fn prove(&self, reminder: ReminderId, occurrence: Option<&Occurrence>) -> Option<Apply> {
+    fn prove(&self, reminder: ReminderId, occurrence: &Occurrence) -> Option<Apply> {
         let is_revoked = self.state.lock().book().take_ticket(&reminder).is_none();
-        let Some(occurrence) = occurrence else {
-            // The empty change marks the turn as that of a reminder, which a full backlog does not refuse.
-            return Some(Box::new(|_| Ok(())));
-        };
-
         let end = self.tables.node().find_extension::<EndReminder>()?.0;
         let successor = if is_revoked { None } else { occurrence.successor.clone() };
         Some(Box::new(move |tx| end(tx, &reminder, successor.as_deref())))

@@ -91,7 +91,7 @@ pub async fn serve<A: Durable>(
         }
 
         Request::Wake { marker } => instance.on_marker_found(marker),
-        Request::Repair { .. } => Response::Refused("the actor has no outbox".to_owned()),
+        Request::Reserved => Response::Refused("the request has no meaning".to_owned()),
     };
 
     respond(reply, &response);

@@ -29,8 +29,8 @@ pub(super) enum Request {
     Call { request_id: String, message: Message },
     /// Commit, and answer `Done` unless this is the instance's own marker.
     Wake { marker: u64 },
-    /// Retry or discard the message with this number, if it is the first of its line. Only a node of 0.1.8 sends this.
-    Repair { line: LineId, number: u64, discards: bool },
+    /// No node sends this. It keeps the numbers of the later variants.
+    Reserved,
     /// Keep this ticket until a handler changes its reminder.
     Watch(Ticket),
     /// Apply this call, if the ticket is still kept.
@@ -58,14 +58,10 @@ pub(super) struct Due {
     pub(super) proof: Proof,
 }
 
-/// What the commit of a reminder's handler includes, so that the handler does not run again.
+/// What the commit of a reminder's handler includes, so that the handler does not run again. Its variant is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
     End(Occurrence),
-    /// The key of a [memo](super::memos). Only a worker of 0.1.8 asks for one, and is refused.
-    Memo(Vec<u8>),
-    /// A retry runs the handler again. Only a worker of 0.1.8 sends this.
-    None,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,13 +114,13 @@ pub(super) enum Response {
     Stale {
         floor: u64,
     },
-    /// A limit of the ledger is reached at present. Only a node of 0.1.8 answers this.
-    Full,
+    /// No node answers this. It keeps the numbers of the later variants.
+    Reserved,
     /// Nothing was done, for this reason.
     Refused(String),
     Reply(Bytes),
     RequestIdReused,
-    /// The reply of a handler whose commit has ended the reminder. Without `Proof::End`, any commit counts.
+    /// The reply of a handler whose commit has ended the reminder.
     Ended(Bytes),
     /// The instance does not have the ticket, and has done nothing.
     NoTicket,

@@ -48,11 +48,9 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::UndeclaredIndex(text)
         | TableError::IndexNotBuilt(text)
         | TableError::BadList(text)
-        | TableError::NotUpgraded(text)
         | TableError::Overflow(text)
         | TableError::Database(text)
         | TableError::WrongStore(text)
-        | TableError::NotSwitched(text)
         | TableError::NoTables(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
@@ -137,13 +135,11 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
             VotersError::NotUpgraded(node.parse().ok()?).into()
         }
         ("NoReplica", _) => TableError::NoReplica,
-        ("NotUpgraded", &[node, ..]) => TableError::NotUpgraded(node.into()),
         ("Overflow", &[row, ..]) => TableError::Overflow(row.into()),
         ("Backup", &[path, why, ..]) => TableError::Backup { path: path.into(), why: why.into() },
         ("Database", &[why, ..]) => TableError::Database(why.into()),
         ("OtherStore", _) => TableError::OtherStore,
         ("WrongStore", &[why, ..]) => TableError::WrongStore(why.into()),
-        ("NotSwitched", &[node, ..]) => TableError::NotSwitched(node.into()),
         ("NoTables", &[why, ..]) => TableError::NoTables(why.into()),
         ("UntrackedRead", _) => TableError::UntrackedRead,
         ("Closed", _) => TableError::Closed,

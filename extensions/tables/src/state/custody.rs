@@ -40,7 +40,7 @@ use crate::service::Tables;
 use crate::store::StateKey;
 pub use asking::child;
 use partitions::{Presence, Side, SideVerdict, Sight};
-pub(crate) use sharing::{may_have_other_store, peer_with_same_store};
+pub(crate) use sharing::may_have_other_store;
 use stores::{Role, StoreVerdict, Stores};
 
 /// What the hosts place as a whole: a keyed actor type, or one singleton. Its variants are sent.

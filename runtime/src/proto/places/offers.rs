@@ -21,8 +21,6 @@ pub(super) const OFFERS_MAX: usize = 64;
 pub(crate) enum Claimant<'a> {
     /// A supervisor on this node, which may use a place that was offered to its node.
     Supervisor(&'a NodeId),
-    /// A supervisor of release 0.1.8. It cannot wait for a place, so it is never refused.
-    OldSupervisor,
     PlainSpawn,
 }
 
@@ -71,7 +69,6 @@ impl Offers {
                 self.remove_offer(node);
                 self.has_free_place()
             }
-            Claimant::OldSupervisor => true,
             Claimant::PlainSpawn => self.has_free_place(),
         };
 

@@ -68,14 +68,6 @@ fn a_node_has_a_limited_number_of_unanswered_offers() {
 }
 
 #[test]
-fn the_child_of_an_old_supervisor_is_counted_but_never_refused() {
-    let mut offers = contested();
-    assert!(take(&mut offers, Claimant::OldSupervisor));
-    assert_eq!(step(&mut offers, START, OffersInput::Freed), []);
-    assert_eq!(step(&mut offers, START, OffersInput::Freed), [to("a", PlaceNotice::Offered)]);
-}
-
-#[test]
 fn an_offer_wakes_the_oldest_child_that_can_use_it() {
     let mut queue = Queue::default();
     let mut step = |input| {

@@ -1,4 +1,4 @@
-//! The fields of headers in which some values have a second meaning, because nodes of 0.1.8 lack a header for it.
+//! The fields of headers in which some values have a second meaning, because the protocol has no header for it.
 //!
 //! Only this file knows those values. The rest of the runtime uses the enums.
 

@@ -93,7 +93,7 @@ fn a_store_without_rows_advises_the_switch() {
     on_each(&[Store::Database], Vec::new, async |world, node| {
         world.database().raise_durable_format(DurableFormat::Embedded).await?;
         let error = node.tables().forget_idempotency_keys("accounts", 1).await.unwrap_err();
-        assert!(error.to_string().contains("`durable switch`"), "{error}");
+        assert!(error.to_string().contains("runs durable actors"), "{error}");
         Ok(())
     });
 }

@@ -58,15 +58,13 @@ fn a_repeated_discard_spares_the_next_message_of_a_receiver_without_a_host() {
 }
 
 #[test]
-fn an_old_store_advises_the_switch_and_lists_its_messages_afterwards() {
+fn an_old_store_lists_its_messages_once_a_node_with_durable_actors_has_switched_it() {
     on_each(&[Store::Database], Vec::new, async |world, node| {
         switching::store_old_records(world).await?;
-        assert!(list(&node, "").await.unwrap_err().to_string().contains("`durable switch`"));
-        assert!(!run(&node, Control::IsSwitched).await?);
+        assert!(list(&node, "").await.unwrap_err().to_string().contains("runs durable actors"));
 
-        assert!(run(&node, Control::Switch).await?);
-        assert!(run(&node, Control::IsSwitched).await?);
-        sleep(secs(15)).await;
+        switching::start_bank(&node).await?;
+        sleep(secs(30)).await;
         assert_eq!(first(&list(&node, "late/k").await?, "waiting"), "3");
         Ok(())
     });

@@ -33,7 +33,7 @@ pub(super) async fn store_old_records(world: &World) -> Fallible {
     Ok(())
 }
 
-async fn start_bank(node: &Node) -> Fallible {
+pub(super) async fn start_bank(node: &Node) -> Fallible {
     let tree = bank().into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));
     tree.start(node).await?;
     Ok(())

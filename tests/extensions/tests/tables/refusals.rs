@@ -88,7 +88,7 @@ fn a_database_grants_locks_but_gives_its_node_no_tables() {
 // promise: store.explicit
 #[tokio::test(start_paused = true)]
 async fn tables_need_a_file_unless_they_may_be_lost() {
-    for config in [TablesConfig::alone(), ["a@h"].into()] {
+    for config in [TablesConfig::alone(), TablesConfig::voters(["a@h"])] {
         let started = Node::builder("a@h").tables(config).start().await;
         assert_fails!(started, StartNodeError::Tables(TableError::NoTables(why))
             if why.contains("stored_in") && why.contains("in_memory"));

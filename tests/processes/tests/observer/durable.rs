@@ -57,15 +57,12 @@ fn the_shell_frees_idempotency_keys_and_the_gauge_shows_it() {
 }
 
 #[test]
-fn the_shell_switches_a_store_only_through_a_node_that_has_one() {
+fn the_commands_need_a_node_that_has_a_store() {
     let without_store = Shop::start("shop@b", None);
-    for command in ["durable list", "durable switch", "durable forget-keys tills 1"] {
+    for command in ["durable list", "durable retry 0123456789abcdef", "durable forget-keys tills 1"]
+    {
         assert!(without_store.refused(command).contains("shop@b has no store"));
     }
-
-    let shop = Shop::with_tables("shop@a");
-    assert_eq!(shop.ok("durable switch"), true);
-    assert_eq!(shop.ok("durable is-switched"), true);
 }
 
 #[test]

@@ -58,7 +58,8 @@ pub(crate) struct Tombstone {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StopEntry {
     Stop(Tombstone),
-    /// Hosts of 0.1.8 write this beside a finish. A flag follows the tombstone, and only the last real stop in it counts.
+    /// Hosts of 0.1.8 wrote this beside a finish. It does not expire, so a cluster that has been upgraded node by node may still
+    /// hold it. A flag follows the tombstone, and only the last real stop in it counts.
     CopyOfFinish {
         last_stop: Option<Tombstone>,
     },

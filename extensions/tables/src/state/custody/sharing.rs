@@ -46,23 +46,3 @@ pub(crate) async fn may_have_other_store(node: &Node, actor: &StateKey) -> bool 
     }
     has_other
 }
-
-/// Returns one of these peers that has this node's store, or cannot tell at present.
-pub(crate) async fn peer_with_same_store<'a>(
-    node: &Node,
-    peers: &'a [NodeInstance],
-) -> Option<&'a NodeInstance> {
-    let about = SavedType::Kind(String::new());
-    let own = asking::status(node, &about, Role::Idle);
-    if own.store.is_own() {
-        return None;
-    }
-
-    let answers = asking::ask_all(node, peers.iter(), &about, &own).await;
-    peers.iter().find(|peer| match answers.get(*peer) {
-        Some(Some(status)) => status.has_same_store(&own) != Some(false),
-        // The peer was built without tables.
-        Some(None) => false,
-        None => true,
-    })
-}

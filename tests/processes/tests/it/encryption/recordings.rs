@@ -156,7 +156,7 @@ async fn gossip_hides_members() {
     until(DEADLINE, async || joiner.connect_to(seed.name()).await.is_ok()).await.unwrap();
     recording.assert_matches(Encryption::On);
     assert!(!recording.has(joiner.name().as_str()));
-    assert!(!recording.is_empty());
+    assert!(!recording.0.lock().unwrap().is_empty());
 }
 
 /// The shell cannot turn encryption off, so the control is the node's name in the handshake.

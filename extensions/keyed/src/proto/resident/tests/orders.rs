@@ -387,7 +387,7 @@ impl Model {
 
     fn note_loss(&mut self, host: usize, lost: usize, present: &[usize]) {
         let own = &mut self.hosts[host];
-        let begins_fault = own.side.begin_fault(self.now, true);
+        let begins_fault = own.side.begin_fault(self.now);
         own.side.on_lost(self.now, present.len());
         let names: Vec<_> = present.iter().map(|one| node(*one).node).collect();
         own.majority.on_lost(self.now, &node(lost).node, &Vec::from_iter(&names));
