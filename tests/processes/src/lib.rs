@@ -5,6 +5,3 @@ pub mod faults;
 pub mod shop;
 pub mod teller;
 pub mod trio;
-
-// `.ci/upgrade` builds the nodes against the last release too, which has this function elsewhere.
-pub use starlings::internal::shell::keep_connected;

@@ -8,14 +8,11 @@ mod notebook_nodes;
 mod residents;
 
 use std::collections::BTreeSet;
-use std::process::Stdio;
 use std::time::Duration;
 
-use starlings::store::{DurableFormat, Store as _};
 use starlings::until;
-use starlings_postgres::Postgres;
 use tokio::process::Child;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::processes::{DEADLINE, Trio, tell};
 use crate::servers::{PostgresServer, url};
@@ -146,14 +143,6 @@ async fn upgrade(store: String) {
     cluster.audit().await;
 }
 
-/// The previous release migrates schema 5, and keeps its format of durable actors.
-async fn start_unswitched(server: &PostgresServer) -> Cluster {
-    server.client().await.batch_execute(&Postgres::MIGRATIONS[..5].concat()).await.unwrap();
-    let cluster = Cluster::start(url(server.address)).await;
-    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Embedded);
-    cluster
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_on_files_loses_nothing() {
     let folder = tempfile::tempdir().unwrap();
@@ -164,40 +153,4 @@ async fn an_upgrade_on_files_loses_nothing() {
 async fn an_upgrade_on_postgres_loses_nothing() {
     let server = PostgresServer::start_empty().await.unwrap();
     upgrade(url(server.address)).await;
-}
-
-/// Method: the operator's switch ends after its first step, so the new nodes must finish it.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_refuses_to_start_beside_an_unswitched_one_until_the_store_is_switched() {
-    let server = PostgresServer::start_empty().await.unwrap();
-    let mut cluster = start_unswitched(&server).await;
-    assert!(cluster.nodes[0].wait().await.unwrap().success());
-
-    let mut command = cluster.trio.command(0, CURRENT);
-    let output = timeout(DEADLINE, command.stdin(Stdio::null()).output()).await.unwrap().unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && error.contains("durable switch"), "{error}");
-    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Embedded);
-
-    server.store().raise_durable_format(DurableFormat::Rows).await.unwrap();
-    cluster.nodes[0] = cluster.trio.start(0, CURRENT);
-    cluster.load(0).await;
-    for number in [1, 2] {
-        cluster.replace(number, CURRENT).await;
-        cluster.load(number).await;
-    }
-    cluster.audit().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_unswitched_store_is_converted_after_a_stop_of_all_nodes_and_can_be_rolled_back() {
-    let server = PostgresServer::start_empty().await.unwrap();
-    let mut cluster = start_unswitched(&server).await;
-
-    cluster.restart_all().await;
-    cluster.load(0).await;
-    assert_eq!(server.store().durable_format().await.unwrap(), DurableFormat::Rows);
-
-    cluster.roll(&previous()).await;
-    cluster.audit().await;
 }

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
+use starlings::internal::shell::keep_connected;
 use starlings::prelude::*;
 use starlings_processes::teller::{Answer, Ask, Outcome, Request, Response, TELLERS};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -44,13 +45,16 @@ async fn start() -> Result<Node, Box<dyn Error>> {
     let [name, file, peer, address] = &args[..] else {
         return Err("usage: teller-node NAME FILE PEER ADDRESS".into());
     };
-    let builder = Node::builder(name)
+    let mut builder = Node::builder(name)
         .cookie("the cookie of the tellers")
         .listen("127.0.0.1:0")
         .port_mapper(None)
         .full_mesh(false)
         .keep_connected(peer, address)
         .tables(TablesConfig::voters(TELLERS).stored_in(file));
+    if std::env::var_os("TELLER_POSITIONAL").is_some() {
+        builder = builder.positional_values();
+    }
     let node = builder.start().await?;
     Supervisor::one_for_one().child(ledger::child()).start(&node).await?;
     Ok(node)
@@ -97,7 +101,7 @@ impl Server {
             }
             Ask::KeepConnected { peer, address } => {
                 let peer = peer.parse().map_err(|_| TableError::BadName)?;
-                answer_of(starlings_processes::keep_connected(node, peer, &address))
+                answer_of(keep_connected(node, peer, &address))
             }
             Ask::Inspect => {
                 let leader = node.tables().voters().leader;

@@ -28,6 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct Program {
     pub(super) path: PathBuf,
+    /// Whether the node stores its values without names.
+    pub(super) is_positional: bool,
 }
 
 pub(super) struct Tellers {
@@ -56,12 +58,13 @@ struct Pending {
 
 impl Program {
     pub(super) fn current() -> Self {
-        Self { path: env!("CARGO_BIN_EXE_teller-node").into() }
+        Self { path: env!("CARGO_BIN_EXE_teller-node").into(), is_positional: false }
     }
 
-    /// The node of the previous release, if `.ci/upgrade` has built it.
+    /// The node of the previous release, if `.ci/upgrade` has built it. Its values are positional, so that they need a rewrite.
     pub(super) fn previous() -> Option<Self> {
-        std::env::var_os("STARLINGS_PREVIOUS_NODE").map(|path| Self { path: path.into() })
+        let path = std::env::var_os("STARLINGS_PREVIOUS_NODE")?.into();
+        Some(Self { path, is_positional: true })
     }
 }
 
@@ -104,8 +107,8 @@ impl Tellers {
                 .arg(name)
                 .arg(self.file(node))
                 .args([self.name((node + 1) % 3), &self.relays[node]])
-                // A release without labels ignores the variable, and must accept the labels of its peers.
                 .env("STARLINGS_LABELS", format!("zone=z{node}"))
+                .envs(program.is_positional.then_some(("TELLER_POSITIONAL", "1")))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(File::options().create(true).append(true).open(&log).unwrap())

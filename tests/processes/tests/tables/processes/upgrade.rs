@@ -26,7 +26,6 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
         roll_out(&run, previous).await;
         roll_out(&run, &current).await;
 
-        // Release 0.1.8 stores positional values by default.
         let mixed = census(&run).await;
         assert!(mixed.rows_without_names > 0 && mixed.states_without_names > 0, "{mixed:?}");
     }
@@ -35,7 +34,7 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
     assert_eq!(converted.rows_without_names + converted.states_without_names, 0, "{converted:?}");
 
     let path = env!("CARGO_BIN_EXE_teller-node-next").into();
-    roll_out(&run, &Program { path }).await;
+    roll_out(&run, &Program { path, is_positional: false }).await;
     let after = census(&run).await;
     assert!((1..after.rows).contains(&after.rows_with_added_field), "{after:?}");
 
@@ -45,8 +44,8 @@ async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() 
     }
 }
 
-/// Method: the previous release keeps the layout of a file, so it fills empty files of layouts 1 and 2. All nodes are
-/// killed at once, so a conversion finds saves in the write-ahead log, and no node can copy lost rows from another.
+/// Method: this build converts empty files of layouts 1 and 2, and fills them. All nodes are killed at once, so no node can
+/// copy lost rows from another.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_previous_release_opens_converted_files() {
     let current = Program::current();
@@ -57,14 +56,7 @@ async fn the_previous_release_opens_converted_files() {
 
     for layout in [1, 2] {
         let file = empty_file(layout).await;
-        let run =
-            Run::start_on(previous.as_ref().unwrap_or(&current), &workloads, Some(&file)).await;
-        run.clients.progress(&ALL, &workloads).await;
-        if previous.is_some() {
-            assert_eq!(layouts(&run), [layout; 3]);
-        }
-
-        run.tellers.kill_and_replace_all(&current).await;
+        let run = Run::start_on(&current, &workloads, Some(&file)).await;
         assert_eq!(layouts(&run), [3; 3]);
         run.clients.progress(&ALL, &workloads).await;
         run.tellers.kill_and_replace_all(previous.as_ref().unwrap_or(&current)).await;
