@@ -8,7 +8,7 @@ from pages import BLOCK, pages_of
 from release import Failure
 
 # The helpers of Starlings' own tests, which are not published. Users do not copy the tests that need them.
-PRIVATE_PACKAGE = "starlings-fixtures"
+PRIVATE_PACKAGE = "starlings-tests"
 
 
 def check_manifests(release, root, packages):

@@ -5,9 +5,8 @@ from pathlib import Path
 
 BLOCK = re.compile(r"^```(?P<language>\w*)[^\n]*\n(?P<code>.*?)^```$", re.M | re.S)
 
-# The listings of these pages of a release are parts of programs: those of `tests/tutorial`, and `examples/lobby`.
+# The listings of these pages of a release are parts of the program `tutorials`.
 TUTORIALS = ["docs/first-cluster.md", "docs/tutorial.md"]
-LOBBY = "docs/lobby.md"
 
 
 def pages_of(tree):
@@ -34,7 +33,7 @@ def write_samples(tree, skipped, folder):
     """Writes a crate whose doc tests are the Rust samples of a tree, except for `skipped`. Returns their number."""
     count, items = 0, []
     for page in pages_of(tree):
-        if page.relative_to(tree).as_posix() in [*TUTORIALS, LOBBY]:
+        if page.relative_to(tree).as_posix() in TUTORIALS:
             continue
 
         # The copy has empty lines in place of the other text, so that errors have the line numbers of the page.

@@ -13,8 +13,14 @@ from pathlib import Path
 from pages import TUTORIALS, blocks_of
 from release import Failure
 
-# The path of a program is that of a file or folder in a folder `examples`, or that of the tutorials' package.
-PROGRAM = re.compile(r"(\w+/)*?examples/[^/]+|tests/tutorial")
+# The path of an example is that of a file or folder in a folder `examples`.
+EXAMPLE = re.compile(r"(\w+/)*?examples/[^/]+")
+
+# These targets make up the program `tutorials`: they extract the listings of its pages, compile them, and run each step.
+TUTORIAL_TARGET = re.compile(r"tests/processes/(build\.rs|src/bin/tutorial/|tests/tutorial/)")
+
+# The library of the package `starlings-tests`, which the tests of the tutorials use.
+FIXTURES = "starlings_fixtures"
 
 # These tests of the examples use the helpers of Starlings' own tests, so users do not copy them.
 PRIVATE_TESTS = "processes"
@@ -37,16 +43,24 @@ def programs_of(release, packages):
     programs = {}
     for package in packages:
         for target in package["targets"]:
-            found = PROGRAM.match(Path(target["src_path"]).resolve().relative_to(release).as_posix())
-            if found and target["name"] != PRIVATE_TESTS:
-                program = Program(found[0], Path(package["manifest_path"]).parent)
+            path = program_of(Path(target["src_path"]).resolve().relative_to(release).as_posix())
+            if path and target["name"] != PRIVATE_TESTS:
+                program = Program(path, Path(package["manifest_path"]).parent)
                 programs.setdefault(program.path, program).targets.append(target)
     return [programs[path] for path in sorted(programs)]
 
 
+def program_of(source):
+    """Returns the path of the program to which a target with this source file belongs, if there is one."""
+    if TUTORIAL_TARGET.match(source):
+        return "tutorials"
+    found = EXAMPLE.match(source)
+    return found and found[0]
+
+
 def sources_of(path, tree):
     """Returns what a program is made of in a tree, for comparison with another tree."""
-    if path == "tests/tutorial":
+    if path == "tutorials":
         return [blocks_of(tree / page) for page in TUTORIALS if (tree / page).is_file()]
     if (tree / path).is_file():
         return (tree / path).read_bytes()
@@ -59,6 +73,7 @@ def sources_of(path, tree):
 def library_options(messages, packages):
     """Returns the options with which rustc finds the dependencies of `packages` in the build that printed `messages`."""
     wanted = {dependency["name"].replace("-", "_") for package in packages for dependency in package["dependencies"]}
+    wanted.add(FIXTURES)
     searched, candidates = set(), {}
     for message in map(json.loads, messages):
         if message["reason"] == "build-script-executed":

@@ -6,8 +6,7 @@ from processes import Terminal, free_ports
 def run(program):
     with Terminal() as terminal:
         for test in program.tests:
-            # An upgrade step says to accept the schema lock again.
-            terminal.start(test, folder=program.package_folder, STARLINGS_SCHEMAS="accept").succeeds()
+            terminal.start(test, folder=program.package_folder).succeeds()
 
         if program.path in RUNS:
             RUNS[program.path](terminal, program.executables)
@@ -92,7 +91,7 @@ def stored_carts(terminal, executables):
 
 
 def tutorials(terminal, executables):
-    """The package's own test has run every step."""
+    """The release's own test has run every step."""
 
 
 RUNS = {
@@ -105,5 +104,5 @@ RUNS = {
     "extensions/jobs/examples/remote_worker.rs": remote_worker,
     "extensions/postgres/examples/stored_carts.rs": stored_carts,
     "extensions/runner/examples/counters.rs": counters,
-    "tests/tutorial": tutorials,
+    "tutorials": tutorials,
 }
