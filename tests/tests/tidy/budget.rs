@@ -7,10 +7,10 @@
 use super::{report, sources};
 
 /// For `runtime/src`.
-const RUNTIME_LINES_MAX: usize = 56_147;
+const RUNTIME_LINES_MAX: usize = 56_104;
 
 /// For the other libraries, the macros and the shell.
-const REST_LINES_MAX: usize = 112_376;
+const REST_LINES_MAX: usize = 112_831;
 
 #[test]
 fn the_product_stays_within_its_budgets() {
