@@ -245,7 +245,11 @@ fn selects_that_run_in_a_world_are_biased() {
             continue;
         }
         for ((number, line), (_, next)) in code_lines(&text).zip(code_lines(&text).skip(1)) {
-            if line.contains("select! {") && !line.contains("cfg_select!") && !line.contains("biased;") && next.trim() != "biased;" {
+            if line.contains("select! {")
+                && !line.contains("cfg_select!")
+                && !line.contains("biased;")
+                && next.trim() != "biased;"
+            {
                 complaints.push(format!("{path}:{number}: add `biased;`"));
             }
         }
