@@ -34,7 +34,6 @@ use crate::actor::cell::AnyCell;
 use crate::actor::timers::{self, TimerNumber};
 use crate::node::Node;
 use crate::node::per_thread::{NodeHandle, Padded, PerThread, ThreadIndex};
-use crate::ordered;
 use crate::panics::{discard, wake};
 use crate::platform::Platform;
 use crate::proto::timeouts::FAR_FUTURE;
@@ -230,7 +229,7 @@ impl Shared {
         }
 
         if !is_sorted {
-            ordered::sort_by_key(&mut timers, |timer| timer.at);
+            timers.sort_by_key(|timer| timer.at);
         }
         let actions = timers.into_iter().map(|timer| timer.action).collect();
         Due { actions, next: next_tick.and_then(|tick| self.at(tick)) }
