@@ -25,10 +25,8 @@ pub enum DurableError {
     /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
-    /// The actor has not taken the request at present. Nothing has changed.
-    #[error(
-        "the actor has no room for another idempotency key, or its outbox is full: retry later, or lower `idempotency_secs`"
-    )]
+    /// The actor has not accepted the request. Nothing has changed.
+    #[error("the actor did not accept the request: retry later")]
     Full,
     /// The actor remembers this idempotency key from a call with another method or other arguments. That call has committed, and this one
     /// has not run. If a deployment has changed the arguments of a retry, do not use a new key, or the call takes effect twice.
