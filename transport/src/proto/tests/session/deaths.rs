@@ -55,7 +55,7 @@ fn resets_end_no_session_that_can_be_resumed() {
 #[test]
 fn a_kill_is_a_death_for_each_peer_with_direct_connections() {
     let mut deaths = 0;
-    for seed in seeds(50) {
+    for seed in seeds(400) {
         let (mut net, mut random) = patient_mesh(seed);
         let killed = random.index(net.nodes.len());
         let victim = net.node(&Net::name(killed));
