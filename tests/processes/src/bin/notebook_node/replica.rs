@@ -28,7 +28,7 @@ struct Page {
 }
 
 pub(crate) async fn open(node: &Node, number: u64) -> Result<(), Failure> {
-    let cache = node.open_cache(NAME).await?;
+    let cache = node.open_cache(NAME).without_waiting().await?;
 
     // The replica is still empty, so it accepts a low version, which the other replicas must then rank below theirs.
     if cache.put_versioned("first", u64::from(u32::MAX) - number, &number)? {
