@@ -280,7 +280,7 @@ fn cache_lossy() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn cache_repeats_itself() {
     for conditions in [NetworkConditions::sessions, NetworkConditions::lossy] {
         assert_repeats(|seed| run("cache", seed, conditions));

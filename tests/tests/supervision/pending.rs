@@ -179,7 +179,7 @@ fn the_shutdown_of_a_node_is_no_crash_of_the_services_whose_helpers_ran_there() 
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_that_flaps_for_ten_minutes_costs_one_start_each_time() {
     seeds(1).allow_nondeterminism().run(async |world| {
         let [a, b] = world.start(["a", "b"], host).await?;

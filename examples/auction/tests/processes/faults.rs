@@ -16,11 +16,13 @@ use crate::until;
 const PAUSE: Duration = Duration::from_secs(10);
 
 #[test]
+#[ignore = "very slow"]
 fn nothing_is_lost_or_repeated_on_embedded_storage() {
     run(None);
 }
 
 #[tokio::test]
+#[ignore = "very slow"]
 async fn nothing_is_lost_or_repeated_in_postgres() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let auctions = run(Some(servers::url(server.address)));

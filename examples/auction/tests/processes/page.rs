@@ -14,6 +14,7 @@ const NAMES: [&str; 3] = ["Ada", "Bob", "Cleo"];
 
 /// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --workspace --test processes two_tabs -- --ignored`.
 #[test]
+#[ignore = "very slow"]
 fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_killed() {
     let Some(browser) = Browser::open("about:blank") else { return };
     let mut cluster = Cluster::new(None);

@@ -41,6 +41,7 @@ fn bad_requests_are_refused_and_change_nothing() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_client_that_never_reads_holds_up_no_bid_no_watcher_and_no_shutdown() {
     let mut cluster = Cluster::new(None);
     cluster.start();

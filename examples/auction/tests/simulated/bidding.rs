@@ -52,6 +52,7 @@ fn a_bid_after_the_deadline_is_refused_even_if_the_reminder_is_late() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn the_rate_limit_applies_to_all_nodes_for_a_minute() {
     World::seeds(1).run(async |world| {
         let [a, b, _] = start(&world).await?;

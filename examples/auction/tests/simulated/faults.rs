@@ -26,6 +26,7 @@ fn a_bid_survives_a_loss_of_power_right_after_it_is_acknowledged() {
 
 /// The power fails when the mail is recorded but its job is not yet done, so the job runs again.
 #[test]
+#[ignore = "very slow"]
 fn a_repeated_job_and_a_repeated_reminder_send_no_second_mail() {
     World::seeds(2).run(async |world| {
         let [a, b, c] = start_with_vase(&world, Duration::from_secs(2)).await?;

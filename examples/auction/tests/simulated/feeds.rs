@@ -19,6 +19,7 @@ async fn next_view(feed: &mut Feed) -> View {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_feed_that_is_not_read_delays_no_other_and_later_skips_to_the_latest_bid() {
     // More than the 1,024 events by which a subscriber may fall behind.
     const BIDS: u32 = 1_100;

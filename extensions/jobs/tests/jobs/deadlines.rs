@@ -201,7 +201,7 @@ fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly() {
     simulate(async |world| {
         let log = Log::default();

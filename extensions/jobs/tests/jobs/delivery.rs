@@ -431,7 +431,7 @@ fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_w
 
 /// Sequence: the reminders have had many attempts, and a node is killed while its worker delivers some of them.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_attempts() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -456,7 +456,7 @@ fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_atte
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
@@ -502,7 +502,7 @@ fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
     simulate(async |world| {
         let shop = Shop::on(&world, FEW_VOTERS, None).await?;

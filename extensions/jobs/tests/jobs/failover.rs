@@ -177,7 +177,7 @@ fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_shutdown_of_all_nodes_repeats_no_finished_job_and_fails_no_interrupted_one() {
     shut_down_all(secs(0));
     shut_down_all(secs(10));

@@ -143,7 +143,7 @@ fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellation() {
     simulate(async |world| {
         let log = Log::default();

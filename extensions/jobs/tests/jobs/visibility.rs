@@ -57,7 +57,7 @@ async fn second(_job: Job) {}
 async fn not_due(_job: Job) {}
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_queue_that_no_node_runs_and_functions_that_no_worker_has_are_named() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).rate(1, secs(3600))).await?;

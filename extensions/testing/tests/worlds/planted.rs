@@ -107,7 +107,7 @@ fn a_lost_update_is_found() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_write_without_a_fencing_token_is_found() {
     assert_found("a former holder wrote last", async |world, has_bug| {
         let voter = async |builder: NodeBuilder| -> Fallible<Node> {

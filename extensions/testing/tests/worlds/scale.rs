@@ -89,7 +89,7 @@ impl Sent {
 /// test prints the virtual time that the recovery takes, and the messages for each surviving node, without heartbeats.
 /// With 100 nodes, that is 10.6 s and 5,383 messages, and the run takes 133 s of processor time with `--profile simulation`.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn all_keys_answer_after_a_tenth_of_the_nodes_is_lost() {
     let size: usize = std::env::var("STARLINGS_NODES").map_or(10, |size| size.parse().unwrap());
     let keys = size * KEYS_PER_NODE;

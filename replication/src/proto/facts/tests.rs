@@ -125,7 +125,7 @@ fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
 
 /// Sequence: a peer that does not enforce the limit publishes too much, and then withdraws some of it.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_copy_leaves_out_what_is_beyond_its_bytes() {
     let mut a = Facts::new(home("a@h"));
     let mut b = Facts::new(home("b@h"));

@@ -24,7 +24,7 @@ fn key(random: &mut u64, count: u64) -> Vec<u8> {
 
 /// Goal: the tree behaves like a `BTreeMap` while it grows and shrinks, and its clones do not change.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
     for (seed, count) in [(1, 20), (2, 500), (3, 20_000)] {
         let mut random = seed;

@@ -134,7 +134,7 @@ fn receivers_that_hang_do_not_hold_up_others_of_their_kind() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn failing_channels_and_a_kind_without_hosts_hold_up_no_other_and_lose_nothing() {
     on_each(&[Store::File, Store::Database], clerks, async |_, node| {
         let crowd = CROWD * 3 / 5;

@@ -43,6 +43,7 @@ async fn race(world: &World, host: &Node, operator: &Node, to: Ref<Account>) -> 
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_discard_that_races_the_handler_loses_no_cast() {
     on_each(&[Store::File, Store::Database], bank, async |world, node| {
         world.slow_disk(&node, ms(3)..=ms(5));

@@ -31,7 +31,7 @@ async fn check_sum(node: &Node, (from, to): (&str, &str), acknowledged: &AtomicU
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
     on_three(seeds(3), async |world, [a, b, c]| {
         let (from, to) = (key_on(&b).await?, key_on(&c).await?);
@@ -45,7 +45,7 @@ fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn messages_arrive_after_a_restart_of_all_nodes() {
     on_three(seeds(1), async |world, nodes| {
         let (from, to) = (key_on(&nodes[1]).await?, key_on(&nodes[2]).await?);
@@ -61,7 +61,7 @@ fn messages_arrive_after_a_restart_of_all_nodes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn an_end_that_resumes_after_its_successor_has_finished_doubles_nothing() {
     on_three(seeds(4), async |world, [a, b, c]| {
         let (from, to) = (key_on(&b).await?, key_on(&c).await?);

@@ -83,7 +83,7 @@ async fn a_restored_backup_is_converted_whole_even_if_its_states_were_rewritten(
 
 /// Method: the first node is killed when the database has applied one change, or two, and so on, until it finishes before that.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_kill_at_each_step_of_a_conversion_loses_and_repeats_nothing() {
     let has_finished = std::sync::atomic::AtomicBool::new(false);
     let mut step_count = 0;

@@ -268,7 +268,7 @@ fn a_reform_does_not_reuse_the_versions_of_lost_writes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;

@@ -88,7 +88,7 @@ fn a_restarted_voter_that_reaches_no_peer_does_not_work() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn the_first_voter_with_a_wrong_list_or_store_does_not_work() {
     simulate(async |world| {
         let [a, ..] = three_voters_with(&world, on_disk(&LIST)).await;
@@ -183,7 +183,7 @@ fn voters_that_have_lost_their_volumes_never_work_with_empty_tables_beside_one_t
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_works_only_once_it_has_a_replica() {
     simulate(async |world| {
         let config = TablesConfig::voters(LIST).replicas_max(4).in_memory();
@@ -202,7 +202,7 @@ fn a_node_works_only_once_it_has_a_replica() {
 
 /// Sequence: the node with the wrong database has run longest once the other node with a database has restarted.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_with_the_wrong_database_stays_held_back_while_its_peer_restarts() {
     simulate(async |world| {
         let a = start_on(&world, "a@h", world.database()).await;
@@ -266,7 +266,7 @@ fn refusals_end_with_the_peers_that_have_refused() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn the_database_and_the_raft_group_are_compared_separately() {
     simulate(async |world| {
         let start = async |name, tables: Option<TablesConfig>| {

@@ -138,7 +138,7 @@ async fn streams_end_at_shutdown_after_their_last_events() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 async fn a_node_with_too_many_entries_is_full_until_one_is_dropped() {
     let node = alone().await;
     let room = node.presence::<Bytes>("room").unwrap();

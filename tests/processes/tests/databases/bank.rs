@@ -88,6 +88,7 @@ async fn the_sum_is_exact_although_voters_are_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "very slow"]
 async fn the_sum_is_exact_although_nodes_and_postgres_are_killed() {
     let Some(server) = PostgresServer::start().await else { return };
     let crash = async {

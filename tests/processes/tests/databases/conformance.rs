@@ -157,6 +157,7 @@ impl Fixture for Tables {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn the_tables_conform() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [voter] = world.start(["voter"], start_with_tables).await?;

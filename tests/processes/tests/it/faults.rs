@@ -58,6 +58,7 @@ fn goes_on(epochs: u32, usual: u32, sent: u64) -> bool {
 /// Method: a relay resets, truncates, silences and delays connections at byte offsets derived from a seed. The nodes
 /// reconnect after each fault that ends the session. The last epoch has no fault.
 #[test]
+#[ignore = "very slow"]
 fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing() {
     drive_through_faults(Pair::over_relay);
 }

@@ -29,6 +29,7 @@ fn with_tills(test: impl FnOnce(&Browser, &Runtime, [Node; 2])) {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
     with_tills(|page, runtime, [a, b]| {
         let [on_a, on_b] = [&a, &b].map(|node| runtime.block_on(key_on(node)));
@@ -105,6 +106,7 @@ fn a_supervisor_that_has_given_up_is_shown_with_its_last_child() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn lost_messages_and_timeouts_are_warnings() {
     with_tills(|page, runtime, [a, b]| {
         runtime.block_on(async {

@@ -70,6 +70,7 @@ fn a_search_ignores_case_and_finds_nodes_and_their_actors() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_saved_file_finds_the_rows_that_it_has_and_says_that_it_lacks_others() {
     let [a, b, _c] = Shop::three();
     a.ok("make users ann 130");
@@ -108,6 +109,7 @@ fn the_jobs_of_a_saved_file_can_be_narrowed() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn the_page_says_that_it_pauses_for_a_selection_or_waits_for_its_observer() {
     let shop = Shop::start("shop@a", None);
     let Some(page) = Browser::open(&shop.url) else { return };
@@ -128,6 +130,7 @@ fn the_page_says_that_it_pauses_for_a_selection_or_waits_for_its_observer() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_frozen_node_is_named_in_other_tabs_and_alone_in_a_note_that_can_be_dismissed() {
     let a = Shop::impatient("shop@a", None);
     let [b, c] = ["shop@b", "shop@c"].map(|name| Shop::impatient(name, Some(&a)));

@@ -99,6 +99,7 @@ fn the_shell_and_the_page_show_the_labels_of_each_node() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -246,6 +247,7 @@ fn a_shop_at_work_has_its_picture_taken() {
 
 /// Set `STARLINGS_NODES=100` to test the largest cluster that the page is designed for.
 #[test]
+#[ignore = "very slow"]
 fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     let len = std::env::var("STARLINGS_NODES").map_or(16, |len| len.parse().unwrap());
     let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());

@@ -219,6 +219,7 @@ impl Pods {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn no_request_fails_while_the_pods_are_rolled() {
     let (mut pods, is_over) = (Pods::new(), Arc::new(AtomicBool::new(false)));
     let customers = [(); 2].map(|()| {

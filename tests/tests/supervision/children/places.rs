@@ -202,7 +202,7 @@ fn a_child_that_no_node_could_run_fails_its_first_start_and_zero_places_are_refu
 
 /// The traffic must grow with the number of starts, and not with the time for which children wait.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn ten_thousand_children_wait_for_a_hundred_places_without_polling() {
     seeds(1).allow_nondeterminism().run(async |world| {
         let (boss, _) = cluster(&world, ["a", "b", "c", "d"], 25).await?;

@@ -224,7 +224,7 @@ fn bonds_agree_whatever_crosses_on_the_way() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn bonds_agree_whatever_crosses_on_the_way_with_many_seeds() {
     simulate(SEEDS);
 }

@@ -37,19 +37,19 @@ fn assert_balanced_after_restarts(total: usize, age_s: u64, pause_s: u64) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_settled_cluster_is_balanced_after_a_rolling_restart() {
     assert_balanced_after_restarts(1000, 30, 3);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_new_cluster_is_balanced_after_a_rolling_restart_without_pauses() {
     assert_balanced_after_restarts(300, 0, 0);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn hundreds_of_states_that_terminate_records_are_there_in_init() {
     seeds(4).run(async |world| {
         let [a, _b, c] = world.start(["a", "b", "c"], start_host).await?;

@@ -165,7 +165,7 @@ async fn stop_during(world: &World, absence: Absence, is_on_smaller_side: bool) 
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_stop_counts_on_either_side_and_leaves_no_keys() {
     seeds(1).run(async |world| stop_during(&world, Absence::Pause, false).await);
     seeds(1).run(async |world| stop_during(&world, Absence::Partition, false).await);

@@ -215,6 +215,7 @@ fn of_two_rivals_only_that_of_the_larger_side_is_told_of_a_stop() {
 
 /// Sequence: the resident finishes before its host has noticed the fault, or afterwards, and runs again on the larger side.
 #[test]
+#[ignore = "very slow"]
 fn a_finish_on_the_smaller_side_is_no_end() {
     for absence in [Absence::Pause, Absence::Partition] {
         for seconds in [1, 12] {

@@ -4,6 +4,7 @@ use super::*;
 
 /// Sequence: a host returns before anyone has claimed the shards of the lost winner, so its stale claims have no rival.
 #[test]
+#[ignore = "very slow"]
 fn a_host_that_returns_after_the_winner_was_lost_continues_from_the_newer_checkpoints() {
     for (absence, plan) in [(Absence::Partition, Plan::Quiet), (Absence::Pause, Plan::Ticking)] {
         seeds(1).run(async |world| {

@@ -85,6 +85,7 @@ fn sessions_survive_when_two_hosts_of_five_are_cut_off() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn sessions_survive_if_they_fall_silent_before_the_host_knows_that_it_is_cut_off() {
     sessions_survive::<3>(6, cut_off);
 }

@@ -97,7 +97,7 @@ fn fast_and_slow_rolling_restarts_keep_the_state_of_all_residents() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn residents_that_finish_as_their_node_stops_do_not_start_again() {
     // The second handler outlasts the move of its shard, and the third also the `shutdown` time.
     for handler_ms in [0, 600, 6000] {
@@ -123,7 +123,7 @@ fn residents_that_finish_as_their_node_stops_do_not_start_again() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn residents_that_start_and_finish_during_a_deployment_answer_and_finish_once() {
     seeds(2).run(async |world| {
         let [a, b, c, web] = cluster(&world).await?;

@@ -416,7 +416,7 @@ fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep() {
     simulate(async |world| {
         let [a, b, c, cut_off, other] = start_voters(&world, ["a", "b", "c", "cut", "other"]).await;
@@ -440,7 +440,7 @@ fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep
 
 /// The tombstones reach the other side only after it has recorded the `keep`.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;

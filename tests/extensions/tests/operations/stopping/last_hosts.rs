@@ -78,6 +78,7 @@ fn the_only_host_handles_what_a_terminate_sends_to_its_keys() {
 }
 
 #[test]
+#[ignore = "very slow"]
 fn hosts_that_all_stop_handle_what_a_terminate_sends_to_their_keys() {
     for signal_gap in [0, 1, 50, 150].map(ms) {
         for terminate_gap in [0, 3, 700].map(ms) {

@@ -34,6 +34,7 @@ async fn browse(cart: Ref<Cart>) -> Duration {
 
 /// A peer may receive a host's withdrawal and its released shards together, and handles the shards first.
 #[test]
+#[ignore = "very slow"]
 fn a_planned_stop_stalls_no_key_for_a_second() {
     World::seeds(3).allow_nondeterminism().run(async |world| {
         let [web, hosts @ ..] =

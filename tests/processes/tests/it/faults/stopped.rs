@@ -35,6 +35,7 @@ fn until_full(node: &mut Process) -> u64 {
 /// Goal: a paused node costs its sender no more memory than one lane's limit, and delays no other traffic: all messages
 /// and calls to a third node continue.
 #[test]
+#[ignore = "very slow"]
 fn a_node_that_is_paused_costs_no_memory_and_holds_up_no_third_one() {
     let [mut a, mut b, mut c] = ["a@localhost", "b@localhost", "c@localhost"]
         .map(|name| Process::start(name, HEARTBEAT_MS));

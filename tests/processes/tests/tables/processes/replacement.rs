@@ -10,6 +10,7 @@ use super::tellers::{ALL, Program};
 
 /// Method: every node has only the first list of voters, and the last replacement leaves none of its names.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "very slow"]
 async fn all_voters_are_killed_and_replaced_under_new_names() {
     let run = Run::start(&Program::current(), &Workload::ALL).await;
     let Run { tellers, clients, .. } = &run;

@@ -81,7 +81,7 @@ fn crash_is_seen_by_all_of_a_thousand() {
 /// Goal: a host's traffic is bounded at rest, and while one host in a hundred crashes or restarts each second.
 /// Method: 100 hosts, and also 1,000 in a long run.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn bytes_are_few_at_rest_and_bounded_in_churn() {
     for len in if is_long() { &[100, 1000][..] } else { &[100][..] } {
         let mut net = Net::cluster(seeds(1)[0], *len, Config::default());

@@ -69,7 +69,7 @@ fn sessions_outlive_changes_of_their_times() {
 /// Goal: a clock jump closes at most the sessions of its own node, and those are reopened.
 /// Method: one clock jumps ahead by up to an hour.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn clock_that_jumps_ends_no_sessions_but_its_own() {
     let mut ended = 0;
     for seed in seeds(1600) {

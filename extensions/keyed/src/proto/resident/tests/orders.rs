@@ -884,7 +884,7 @@ fn explore_all(length: usize) {
 /// Goal: with one fault, no confirmed change is lost unless both sides have made one, and no state reaches another run. In the end the resident runs once, or
 /// not at all if it was stopped or its highest instance has finished, and the roster holds nothing else.
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn in_every_order_of_events_the_highest_state_wins() {
     explore_all(4);
 }

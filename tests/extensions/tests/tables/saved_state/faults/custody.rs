@@ -52,7 +52,7 @@ fn a_type_whose_state_was_in_memory_starts_empty_on_another_node() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_that_is_cut_off_deposes_nobody() {
     for store in [Store::Voters, Store::Database] {
         seeds(2).run(async |world| {
@@ -110,7 +110,7 @@ fn keys_answer_soon_after_one_kill_and_after_two() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn a_node_that_alone_cannot_write_gives_its_actors_up_and_reports_their_casts() {
     for store in [Store::Voters, Store::Database] {
         seeds(2).run(async |world| {
@@ -141,7 +141,7 @@ fn a_node_that_alone_cannot_write_gives_its_actors_up_and_reports_their_casts() 
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "very slow"]
 fn an_outage_of_all_nodes_moves_nothing_and_loses_nothing() {
     seeds(2).run(async |world| {
         let [a, b, c] = start(&world, ["a", "b", "c"], Store::Database).await?;
