@@ -19,14 +19,14 @@ impl Leader {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
     let first = a.spawn::<Leader>(()).await?;
-    a.names().register("leader", &first)?;
+    a.names().claim("leader", &first).await?;
     // Once they are connected, each node knows the other's names.
     b.connect_to(a.name()).at(a.address().ok_or("a is not listening")?).await?;
     let leader = b.names().get::<Leader>("leader");
     println!("{} finds {}", b.name(), leader.pid().await?);
 
     let second = b.spawn::<Leader>(()).await?;
-    let taken = b.names().register("leader", &second);
+    let taken = b.names().claim("leader", &second).await;
     println!("a second owner is refused: {}", taken.err().ok_or("not refused")?);
 
     // A pid always refers to the same actor, whereas a name refers to its current owner.
@@ -35,7 +35,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     a.kill(&first);
     end.await;
     // Once a node has seen the owner exit, the name is free on that node.
-    b.names().register("leader", &second)?;
+    b.names().claim("leader", &second).await?;
     println!("the leader is {}", leader.whoami().await?);
 
     // Use `find_or_start` for an actor that any caller may start, but that should run only once.

@@ -112,7 +112,7 @@ measure(timers_fire, Count) ->
     bench_timers:fire(Count);
 measure(Bench, Count) when
     Bench =:= group_join; Bench =:= group_members; Bench =:= group_cast;
-    Bench =:= name_register; Bench =:= name_whereis
+    Bench =:= name_register; Bench =:= name_claim_64; Bench =:= name_whereis
 ->
     bench_registry:run(Bench, Count);
 measure(supervisor_restart, Count) ->

@@ -4,6 +4,7 @@
 
 -define(SERVERS, ['server@localhost', 'server2@localhost']).
 -define(GROUP, workers).
+-define(CALLERS, 64).
 -define(READS, 1000000).
 
 run(Bench, Count) ->
@@ -52,6 +53,14 @@ measure(name_register, Count) ->
     Start = bench:now_us(),
     [yes = global:register_name({name, Number}, Worker) || {Number, Worker} <- Named],
     bench:rate(Count, Start);
+measure(name_claim_64, Count) ->
+    Each = max(1, Count div ?CALLERS),
+    Shares = [workers(Each) || _ <- lists:seq(1, ?CALLERS)],
+    Claim = fun(Workers) -> [yes = global:register_name({name, Worker}, Worker) || Worker <- Workers] end,
+    Start = bench:now_us(),
+    Callers = [spawn_monitor(fun() -> Claim(Workers) end) || Workers <- Shares],
+    [receive {'DOWN', Monitor, process, _, Reason} -> normal = Reason end || {_, Monitor} <- Callers],
+    bench:rate(Each * ?CALLERS, Start);
 measure(name_whereis, Count) ->
     Named = lists:zip(lists:seq(1, Count), workers(Count)),
     [yes = global:register_name({name, Number}, Worker) || {Number, Worker} <- Named],

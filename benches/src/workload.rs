@@ -62,6 +62,8 @@ pub enum Bench {
     GroupCast,
     /// Cluster names registered, until two other nodes know them.
     NameRegister,
+    /// Cluster names that 64 callers claim, each awaiting one claim at a time.
+    NameClaim,
     /// Lookups among `count` cluster names.
     NameWhereis,
     /// The highest latency of a registration when a node with `count` names and members is lost.
@@ -155,6 +157,7 @@ impl Bench {
                 | Self::GroupMembers
                 | Self::GroupCast
                 | Self::NameRegister
+                | Self::NameClaim
                 | Self::NameWhereis
                 | Self::NodeLost
                 | Self::NodeReturn
@@ -292,7 +295,12 @@ impl Workload {
     pub fn count(&self, subject: Subject, quick: bool) -> u64 {
         let count = match subject {
             KameoRemote => self.count / KAMEO_REMOTE_DIVISOR,
-            Erlang if matches!(self.bench, Bench::NameRegister | Bench::NameWhereis) => {
+            Erlang
+                if matches!(
+                    self.bench,
+                    Bench::NameRegister | Bench::NameClaim | Bench::NameWhereis
+                ) =>
+            {
                 self.count / GLOBAL_DIVISOR
             }
             _ => self.count,
@@ -602,6 +610,15 @@ pub static WORKLOADS: [Workload; 66] = [
         count: 10_000,
         subjects: &[Starlings, Erlang],
         targets: &[Target::Times(Erlang, 50.0)],
+    },
+    Workload {
+        bench: Bench::NameClaim,
+        name: "name_claim_64",
+        row: "name_claim_64",
+        unit: Unit::PerSecond,
+        count: 32_000,
+        subjects: &[Starlings, Erlang],
+        targets: &[Target::Times(Erlang, 20.0)],
     },
     Workload {
         bench: Bench::NameWhereis,

@@ -33,6 +33,14 @@ pub enum StartNodeError {
     /// The search for peers, or the arrival of their names, groups and declared caches, has made no progress for 30 s.
     #[error("the node could not join its peers: {0}")]
     NotJoined(String),
+    /// More peers have refused this node than it has joined, as they do if its cookie is wrong. It would form a cluster of its own.
+    #[cfg(feature = "net")]
+    #[error("the node could not join its peers: {0}")]
+    Refused(String),
+    /// An environment variable is a near miss of one that the builder reads, such as `STARLINGS_DISCOVERY`.
+    #[cfg(feature = "net")]
+    #[error("{0}")]
+    BadVariable(String),
     /// The address of a peer is invalid.
     #[cfg(feature = "net")]
     #[error(transparent)]

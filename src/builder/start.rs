@@ -16,7 +16,12 @@ use {starlings_runtime::ChildSpec, starlings_runtime::internal::ordered::OrdMap}
 use super::{Extension, NodeBuilder, Resource, SpawnRule, StartNodeError};
 use crate::node_ext::listen_address;
 #[cfg(feature = "net")]
-use {super::membership::Hidden, crate::net::NetConfig, starlings_runtime::NodeId};
+use {
+    crate::net::{NetConfig, discovery},
+    crate::{labels, variables::refuse_near_misses},
+    starlings_runtime::NodeId,
+    starlings_runtime::internal::builder::HiddenNode,
+};
 
 /// The extension trait that provides `Node::builder` and `Node::local`. The prelude imports it.
 pub trait StartNode {
@@ -89,7 +94,8 @@ impl NodeBuilder {
     /// Starts the node with its services and, if it has a cookie, its transport. Returns when the node has joined its peers.
     ///
     /// The node has then tried the peers that it knows of, and has received their names, groups and declared caches, as after
-    /// `node.ready()`. A peer that refuses the connection causes no delay, and a silent one delays the start by about 5 s.
+    /// `node.ready()`. An address at which nobody listens causes no delay, and a silent one delays the start by about 5 s.
+    /// The start fails if more peers reject the node than accept it, as they do if its cookie is wrong.
     /// Spawns from other nodes wait for the same moment. To start without waiting, use [`starting`](Self::starting).
     ///
     /// Call this within a tokio runtime, which then runs all of the node's actors.
@@ -142,6 +148,20 @@ impl NodeBuilder {
         Ok(())
     }
 
+    /// Refuses the near misses of the variables that this node reads.
+    #[cfg(feature = "net")]
+    fn check_variables(&self, platform: &Platform) -> Result<(), String> {
+        // A simulation reads no variable, and the runner has checked them all.
+        if platform.simulator().is_some() || self.labels.variable.is_some() {
+            return Ok(());
+        }
+
+        if self.net.has_cookie() {
+            return refuse_near_misses(&[labels::VARIABLE, discovery::DISCOVER, discovery::NAMES]);
+        }
+        refuse_near_misses(&[labels::VARIABLE])
+    }
+
     #[cfg_attr(
         not(feature = "reports"),
         expect(clippy::unused_async, reason = "only starting the services waits")
@@ -154,6 +174,8 @@ impl NodeBuilder {
         let platform = Platform::current();
         #[cfg(all(feature = "net", feature = "tables"))]
         self.check_tables()?;
+        #[cfg(feature = "net")]
+        self.check_variables(&platform).map_err(StartNodeError::BadVariable)?;
         let labels = self.labels.resolve(&name, &platform).map_err(StartNodeError::BadLabel)?;
 
         let instance = NodeInstance { node: name, incarnation: new_incarnation(&platform) };
@@ -182,7 +204,7 @@ impl NodeBuilder {
         }
         #[cfg(feature = "net")]
         if self.net.hidden {
-            self = self.extension(Hidden);
+            self = self.extension(HiddenNode);
         }
         #[cfg(feature = "reports")]
         let config = PartsConfig {

@@ -3,7 +3,7 @@
 use starlings_runtime::internal::forward_to;
 
 use crate::NodeBuilder;
-pub use crate::builder::{is_hidden, listens_as_member, share_a_cookie};
+pub use crate::builder::{listens_as_member, share_a_cookie};
 
 #[forward_to(NodeBuilder)]
 pub trait NodeBuilderForExtensions {

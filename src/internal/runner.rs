@@ -6,6 +6,8 @@ use crate::NodeBuilder;
 pub use crate::labels::LabelsVariable;
 #[cfg(feature = "net")]
 pub use crate::net::joining::check_address;
+#[cfg(feature = "net")]
+pub use crate::variables::{KNOWN, PREFIX, UnknownVariable};
 #[cfg(feature = "reports")]
 pub use crate::working::latch::note_held_back;
 

@@ -13,6 +13,8 @@ pub use crate::net::options::NodeSimulation;
 pub trait NodeBuilderForTesting {
     #[cfg(feature = "net")]
     fn simulated(self, simulation: NodeSimulation) -> Self;
+    #[cfg(feature = "net")]
+    fn without_simulated_peers(self) -> Self;
     fn add_types_to(&self, parts: &mut NodeParts) -> Result<(), DuplicateType>;
     fn has_named_values(&self) -> bool;
 }

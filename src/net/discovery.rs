@@ -12,10 +12,10 @@ use starlings_runtime::{ChildSpec, Node};
 use starlings_transport::internal::builder::{Transport, reconnect};
 
 /// The environment variable with the strategies of a node that has none configured, as URLs separated by commas or white space.
-const DISCOVER: &str = "STARLINGS_DISCOVER";
+pub(crate) const DISCOVER: &str = "STARLINGS_DISCOVER";
 
 /// The environment variable with the port mapper's address: `IP:PORT`, or `off`.
-const NAMES: &str = "STARLINGS_NAMES";
+pub(crate) const NAMES: &str = "STARLINGS_NAMES";
 
 /// The builder's discovery options.
 #[derive(Debug, Default)]

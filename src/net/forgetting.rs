@@ -6,7 +6,7 @@ use starlings_runtime::{BoxFuture, Node, NodeId};
 /// Adds [`forget_node`](Self::forget_node) to a [`Node`]. The prelude imports this trait.
 pub trait ForgetNode {
     /// Tells the cluster that a node has crashed and will not return under its name. Otherwise the other nodes redial it for a
-    /// day, and their caches keep its missed writes and count it in [`Confirm::Majority`](crate::caches::Confirm::Majority).
+    /// day, and their caches keep the writes that it has missed.
     /// A node that has shut down gracefully needs no such call.
     ///
     /// All connected nodes forget it, and so does a connected observer. Repeat the call if some node was cut off. A forgotten

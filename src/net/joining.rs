@@ -1,12 +1,14 @@
 //! Whether a starting node has joined the peers that it knows of.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
+use starlings_discovery::StrategyStatus;
 use starlings_discovery::internal::builder::{Ipv4Listener, is_local};
 use starlings_runtime::internal::ordered::OrdSet;
 use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Escaped, Node, NodeId};
-use starlings_transport::internal::builder::Responder;
+use starlings_transport::internal::builder::{Responder, Transport};
 
 use super::duplicates;
 use crate::working::{NotWorking, NotWorkingKind};
@@ -30,16 +32,32 @@ pub(super) struct KnownPeer {
 /// wrong cookie join each other.
 pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
-    let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
+    let strategies = super::discovery::report(node);
     // Asked after the report, which shows a duplicate's address as this node's own.
     if let Some(address) = super::discovery::later_duplicate(node) {
         return Err(displaced(node, &address));
     }
+    check_peers(node, &transport, &strategies, is_strict)
+}
 
+/// Returns one of the refusals, if more peers refuse the node than it has joined.
+pub(crate) fn refusal(node: &Node) -> Option<NotWorking> {
+    let transport = super::transport(node)?;
+    let why = check_peers(node, &transport, &super::discovery::report(node), true).err()?;
+    if why.kind() == NotWorkingKind::Refused { Some(why) } else { None }
+}
+
+fn check_peers(
+    node: &Node,
+    transport: &Arc<Transport>,
+    strategies: &[StrategyStatus],
+    is_strict: bool,
+) -> Result<(), NotWorking> {
+    let kept = node.find_extension::<KnownPeers>();
     let found = strategies.iter().flat_map(|it| &it.places).cloned();
     let found = found.map(|(address, node)| KnownPeer { address, node });
     let peers: Vec<_> = found.chain(kept.iter().flat_map(|it| &it.0).cloned()).collect();
-    let ipv4 = Ipv4Listener::of(&transport);
+    let ipv4 = Ipv4Listener::of(transport);
     let is_own_ipv6 = |address| {
         transport.refusal(address).is_none() && ipv4.is_some_and(|it| it.is_own_ipv6(address))
     };
@@ -57,7 +75,7 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let joined = connected.len().max(node.nodes().len());
     let refusal = |address: &&String| {
         let (why, address) = (transport.refusal(address)?, Escaped(address));
-        Some(NotWorkingKind::Refused.because(format_args!("the peer at {address} has refused this node ({}): give both the same cookie and TLS settings, and compatible releases", Escaped(&why))))
+        Some(NotWorkingKind::Refused.because(format_args!("the peer at {address} has refused this node ({}): give both the same cookie and TLS settings, and compatible releases, or remove that address if it belongs to another cluster", Escaped(&why))))
     };
     // Gossip needs no session.
     if !is_strict && (joined > 0 || !transport.members().is_empty()) {

@@ -18,6 +18,11 @@ pub enum CacheError {
         "the cache {0:?} is not open on this node: call `open_cache` first, or `cache` on the node's builder"
     )]
     NotOpen(String),
+    /// The node is hidden, so no other node would get its writes.
+    #[error(
+        "a hidden node shares no caches: remove `hidden` from its builder, or call an actor on a node that has the cache"
+    )]
+    Hidden,
     /// The server of the cache did not start.
     #[error("the cache did not start: {0}")]
     NotStarted(ExitReason),

@@ -25,8 +25,8 @@ pub struct CacheOpening {
 impl CacheOpening {
     /// Returns the cache without waiting for the entries of other replicas, which arrive in the background.
     ///
-    /// Use this only if a missing entry does no harm, as when it is loaded again. A default that you write for a missing key
-    /// before [`Cache::ready`] has returned may replace the real value on every node.
+    /// Use this only if a missing entry does no harm, as when it is loaded again. Until the entries have arrived, a key that you
+    /// create with `put_if_absent` or `update` loses to the value that other nodes have.
     ///
     /// The opening still waits until each connected node knows of the new replica, or has been silent for 1 s.
     pub const fn without_waiting(mut self) -> Self {
@@ -42,8 +42,8 @@ impl CacheOpening {
     /// replicas have received it, within a separate memory limit. If a lost replica has a limit itself, the node waits only
     /// 10 s for it, so that replica may miss entries for which it had room.
     ///
-    /// On this node, `update`, `put_if_absent` and `get_or_load` treat an evicted key as absent, and their write replaces
-    /// the value on all nodes.
+    /// On this node, `update`, `put_if_absent` and `get_or_load` treat an evicted key as absent. A loaded value replaces the value
+    /// on all nodes. An update loses if any replica still has the value, which this node then gets again.
     ///
     /// While a replica without a limit is disconnected, the others exceed their limits to keep the writes that it lacks. If you
     /// mix limited and unlimited replicas, keep at least two unlimited ones, or removed entries can reappear after a long
@@ -134,7 +134,7 @@ pub trait OpenCaches {
     /// after the opening has completed.
     ///
     /// # Errors
-    /// `BadName` and `NotStarted`; `Storage` if its file cannot be used; `Incomplete` if the copy makes no progress for 30 s;
+    /// `BadName`, `Hidden` and `NotStarted`; `Storage` if its file cannot be used; `Incomplete` if the copy makes no progress for 30 s;
     /// `NotOpen` if the cache is closed during the copy.
     ///
     /// # Examples

@@ -33,14 +33,7 @@ impl Cache {
 
     /// Removes an entry, if it is still the current entry of its key.
     pub(super) fn remove_entry(&self, entry: &Entry) -> Result<bool, CacheError> {
-        self.apply(|state, _, outbox| {
-            let current = state.table().get(entry.key());
-            let is_current = current.is_some_and(|current| current.dot() == entry.dot());
-            if !is_current {
-                return false;
-            }
-            state.remove(entry.key(), outbox).is_some()
-        })
+        self.apply(|state, _, outbox| state.remove_expected(entry, outbox))
     }
 
     /// Like [`Cache::remove`], for a key that is raw bytes.

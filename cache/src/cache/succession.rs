@@ -1,11 +1,17 @@
-//! Lets an actor's writes reach the other replicas before its exit makes way for its successor.
+//! Lets a successor on another node read the writes of its predecessor.
+//!
+//! An actor that exits waits until the other replicas have its writes. If its node is lost instead, the successors wait until their
+//! replica has what the remaining peers have received from that node.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use starlings_runtime::internal::services::{Writes, current_writer};
-use starlings_runtime::{BoxFuture, Node};
+use starlings_replication::internal::proto::Machine as _;
+use starlings_runtime::internal::services::{
+    ANSWER_WAIT_MAX, NodeForServices, Writes, current_writer,
+};
+use starlings_runtime::{BoxFuture, Node, NodeInstance};
 use tokio::time::Instant;
 
 use super::{Cache, Confirm, open};
@@ -93,6 +99,41 @@ impl Flush {
         let within = deadline.saturating_duration_since(Instant::now());
         if self.cache.confirm(self.by, within).await.is_err() {
             self.cache.driver.effects().awaited_at_exits.overdue.fetch_max(self.written, Relaxed);
+        }
+    }
+}
+
+/// Delays the successors on this node until one of the program's caches has what its peers have from a lost node.
+pub(super) fn fetch_last_writes(node: &Node, name: &str, lost: &NodeInstance) {
+    let Some(cache) = open::named(node, name).map(|open| open.cache) else { return };
+    if open::is_built_in(name) || !cache.driver.read(|state| state.may_lack_writes_of(lost)) {
+        return;
+    }
+
+    let lost = lost.clone();
+    node.delay_successors(Box::pin(async move {
+        let asked = cache.apply(|state, now, outbox| {
+            state.begin_waiting(now.at, outbox);
+            state.ask_peers(now.at)
+        });
+        let Ok(number) = asked else { return };
+        cache.driver.hurry_server();
+        until_none_left(&cache, &|state| state.unanswered(number)).await;
+        cache.driver.apply(|state, _, _| state.end_waiting());
+
+        let operations = cache.driver.read(|state| state.operations_of(&lost));
+        until_none_left(&cache, &|state| state.lacking(&operations)).await;
+    }));
+}
+
+/// Waits until a count is 0, or until neither it nor a full sync has advanced for [`ANSWER_WAIT_MAX`].
+async fn until_none_left(cache: &Cache, left: &(dyn Fn(&State) -> u64 + Sync)) {
+    let waiters = cache.driver.node().state_waiters();
+    let progress = || cache.driver.read(|state| (left(state), state.arrived(&[])));
+    loop {
+        let before @ (left, _) = progress();
+        if left == 0 || !waiters.within(ANSWER_WAIT_MAX, || progress() != before).await {
+            return;
         }
     }
 }

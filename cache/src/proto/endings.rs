@@ -1,6 +1,7 @@
 //! Remembers which values were lately removed or replaced by one that has expired, so that a late renewal cannot bring them back.
 //!
-//! None of this is saved or copied: one replica that knows of an ending is enough to enforce it.
+//! None of this is saved or copied: one replica that knows of an ending is enough to enforce it. The lists are needed only where a
+//! renewal's [base](super::entry::Base) shows nothing: once that has expired, on a replica that evicts, and beside 0.2.0.
 
 use std::collections::VecDeque;
 
@@ -10,7 +11,7 @@ use super::clock::Stamp;
 use super::entry::Entry;
 use super::table::hash;
 
-/// How many removals are remembered, in 1 MiB, and half as many expiries. A renewal that is held up for longer revives its key.
+/// How many removals are remembered, in 1 MiB, and half as many expiries.
 const MARKS_MAX: usize = 1 << 16;
 
 #[derive(Debug, Default)]
@@ -40,8 +41,16 @@ impl Endings {
 
     /// Records that the visible value of a key has expired.
     pub(super) fn on_expired(&mut self, hash: u64, entry: &Entry) {
-        self.expired.push(hash, entry.put_at());
+        // A creation has replaced no value that this replica has not seen.
+        if !entry.stamp().is_creation() {
+            self.expired.push(hash, entry.put_at());
+        }
         self.expired.push(with_value(hash, entry.value()), entry.put_at());
+    }
+
+    /// Whether the value of a write has expired here since it was put.
+    pub(super) fn has_expired(&mut self, hash: u64, write: &Entry) -> bool {
+        self.expired.greatest(with_value(hash, write.value())) >= Some(write.put_at())
     }
 
     /// When the latest value of a key that has expired here was put.

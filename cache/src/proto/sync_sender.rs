@@ -336,7 +336,7 @@ impl Sender<'_> {
                 written(names, entry, now, |written| {
                     items.push(
                         &Listed::Written(written),
-                        &Trailer::of_write(entry, MoreItem::default()),
+                        &Trailer::of_write(entry, now, MoreItem::default()),
                     );
                 });
             }

@@ -21,7 +21,7 @@ impl Worker {
     #[call]
     async fn claim(&self, name: String, cx: &mut Cx<Self>) -> Result<(), String> {
         loop {
-            match cx.node().names().register(&name, &cx.pid()) {
+            match cx.node().names().claim(&name, &cx.pid()).await {
                 Err(NamesError::Refused(NameError::Taken { owner })) => {
                     cx.node().monitor(&owner).await;
                 }

@@ -5,6 +5,7 @@ use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 use std::time::Duration;
 
+use starlings_runtime::internal::services::NodeForServices;
 use starlings_runtime::{Actor, AnyPid, Pid};
 use tokio::task::coop::consume_budget;
 
@@ -56,7 +57,8 @@ impl Claim {
         self
     }
 
-    /// Takes the name from its current owner, which keeps running.
+    /// Takes the name from its current owner, which keeps running. If two nodes do so at the same moment, both succeed, as if one had
+    /// followed the other.
     pub const fn take_over(mut self) -> Self {
         self.terms.takes_over = true;
         self
@@ -135,12 +137,25 @@ impl Claim {
         self
     }
 
+    /// Registers the name at once, for a local actor. Use this in synchronous code, or for a name that no other node claims, such
+    /// as one that contains a random id.
+    ///
+    /// The name is visible on this node when the call returns, and on other nodes shortly after, or
+    /// [before they handle this node's next message](crate::Groups#order-with-messages). If two nodes do claim it at the same moment,
+    /// both succeed, and one of the actors then loses the name, and by default exits with `NameConflict`.
+    ///
+    /// # Errors
+    /// Any [`NamesError`]; nothing is changed.
+    pub fn without_waiting(self) -> Result<(), NamesError> {
+        self.names.put(&Key::new(&self.name)?, &self.pid, self.terms).map(drop)
+    }
+
     async fn run(self) -> Result<(), NamesError> {
         consume_budget().await;
         let Self { names, name, pid, terms } = self;
         let name = Key::new(&name)?;
         let previous = if pid.is_local() {
-            names.put(&name, &pid, terms)?
+            names.register_local(&name, &pid, terms).await?
         } else {
             Self::register_remote(&names, name, &pid, terms).await?
         };
@@ -176,6 +191,22 @@ impl Claim {
         };
         names.ask(pid, &question).await?;
         Ok(previous.map(|previous| names.0.node().bind(&previous)))
+    }
+}
+
+impl Names {
+    /// Like [`Names::put`], but waits for the peers if their claims could make this one fail.
+    pub(super) async fn register_local(
+        &self,
+        name: &Key,
+        pid: &AnyPid,
+        terms: Terms,
+    ) -> Result<Option<AnyPid>, NamesError> {
+        if terms.newest_wins || !self.0.node().has_transport() {
+            return self.put(name, pid, terms);
+        }
+        self.claim_among_peers(name, pid, &terms).await?;
+        Ok(None)
     }
 }
 

@@ -35,8 +35,8 @@ pub(crate) enum Policy {
     Notify,
     /// A user function decides whether the actor exits.
     Resolve(Arc<Resolve>),
-    /// `find_or_start` decides after the actor's `init`, because the winner may still fail to start.
-    AfterStart,
+    /// The claim has not been granted yet, so its caller learns of the loss.
+    Proposed,
 }
 
 impl From<OnConflict> for Policy {
@@ -69,7 +69,7 @@ impl Policy {
         match self {
             Self::Exit => Ok(false),
             Self::Notify => Ok(true),
-            Self::Resolve(_) | Self::AfterStart => Err(NamesError::LocalOnly),
+            Self::Resolve(_) | Self::Proposed => Err(NamesError::LocalOnly),
         }
     }
 }
@@ -88,7 +88,9 @@ impl Loss {
     pub(super) fn apply(self, node: &Node, scope: &str) {
         let Self { loser, policy, conflict, is_by_newer } = self;
         let NameConflict { name, winner } = &conflict;
-        if is_by_newer {
+        if matches!(policy, Policy::Proposed) {
+            tracing::debug!(name = %Escaped(name), %loser, %winner, "another node has claimed the same name at the same time");
+        } else if is_by_newer {
             tracing::info!(name = %Escaped(name), %loser, %winner, "a cluster name moved to an actor that claimed it with `newest_wins`");
             let why = format_args!("{winner} has claimed the name with `newest_wins`");
             node.journal().note((Topic::Names, "Moved"), name, Some(&loser), &why);
@@ -112,7 +114,7 @@ impl Loss {
         match policy {
             Policy::Exit => node.exit_within(&loser, reason, RESOLVE_MAX),
             Policy::Notify => drop(node.notify_failure(&loser, conflict)),
-            Policy::AfterStart => {}
+            Policy::Proposed => {}
             Policy::Resolve(resolve) => {
                 let (host, scope, name) = (node.clone(), scope.to_owned(), name.clone());
                 node.run(async move {
@@ -138,7 +140,7 @@ impl fmt::Debug for Policy {
             Self::Exit => "Exit",
             Self::Notify => "Notify",
             Self::Resolve(_) => "Resolve",
-            Self::AfterStart => "AfterStart",
+            Self::Proposed => "Proposed",
         })
     }
 }

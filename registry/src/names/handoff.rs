@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::internal::hosting::{Handoff, NodeForHosting};
+use starlings_runtime::internal::names::NameClaim;
 use starlings_runtime::internal::ordered::OrdMap;
 use starlings_runtime::internal::services::{NodeForServices, Problem, Recipient};
-use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
+use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, SpawnError};
 use tokio::time::Instant;
 
 use super::claim::Terms;
+use super::port::spawn_error;
 use super::standby::{Watchers, is_supervised};
 use super::{Names, NamesError};
 use crate::key::Key;
@@ -70,12 +72,12 @@ impl Successors {
 
     /// Delivers the values for a name to its owner, if the owner is one of these actors.
     fn deliver_values(&self, node: &Node, state: &mut State, name: Key) {
-        let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
+        let Some(owner) = state.heir(&name).filter(|owner| owner.pid.is_local()) else { return };
         let actor = (name, owner.pid.serial());
         let Some(handoff) = self.0.lock().get(&actor).cloned() else {
-            // The backlog waits for the next owner if this one has just exited, or while its `init` may fail.
-            if node.is_alive(&owner.pid) && !owner.claim.is_starting() {
-                let why = "that actor got the name through `register` or `claim`, so it cannot inherit casts: start it with `cluster_name`";
+            // The backlog waits for the next owner if this one has just exited.
+            if node.is_alive(&owner.pid) {
+                let why = "that actor got the name through `claim`, so it cannot inherit casts: start it with `cluster_name`";
                 state.drop_backlog(&actor.0, DeadLetterReason::CannotHandOff(why.to_owned()));
             }
             return;
@@ -99,25 +101,47 @@ impl Names {
     /// state of earlier owners.
     ///
     /// # Errors
-    /// As [`Names::register`].
+    /// Any [`NamesError`]; nothing is changed.
     pub(crate) fn register_successor(
         &self,
-        name: &str,
+        claim: NameClaim<'_>,
         pid: &AnyPid,
-        on_conflict: OnConflict,
     ) -> Result<Arc<Handoff>, NamesError> {
-        let name = Key::new(name)?;
+        let name = Key::new(claim.name)?;
         let handoff = Arc::<Handoff>::default();
         let actor = (name.clone(), pid.serial());
         self.0.effects().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
         // Add this hook before registering, so that on exit the actor's values are stored before its name is freed.
         let names = self.clone();
         self.0.node().at_end(pid, move || names.on_exit(&actor));
-        self.put(&name, pid, Terms { policy: on_conflict.into(), ..Terms::default() })?;
+
+        let terms = Terms { policy: claim.on_conflict.into(), ..Terms::default() };
+        // A name that is taken for good is refused at once, before the actor joins its groups.
+        let is_taken = || self.location(claim.name).is_some_and(|owner| owner.has_started);
+        if claim.waits_for_peers && self.0.node().has_transport() && !is_taken() {
+            handoff.start_if(Box::pin(self.clone().claim_as_successor(name, pid.clone(), terms)));
+            return Ok(handoff);
+        }
+
+        self.put(&name, pid, terms)?;
         if self.0.read(|state| state.expected(&name).is_some()) {
             handoff.wait_for(Box::pin(self.clone().wait_for_values(name)));
         }
         Ok(handoff)
+    }
+
+    /// Waits for the peers, and then for the values of earlier owners.
+    async fn claim_as_successor(
+        self,
+        name: Key,
+        pid: AnyPid,
+        terms: Terms,
+    ) -> Result<(), SpawnError> {
+        let claimed = self.claim_among_peers(&name, &pid, &terms).await;
+        claimed.map_err(|error| spawn_error(name.as_str(), &error))?;
+
+        self.wait_for_values(name).await;
+        Ok(())
     }
 
     fn on_exit(&self, actor: &(Key, u64)) {

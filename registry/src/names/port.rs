@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use starlings_replication::Services;
 use starlings_runtime::internal::hosting::{Handoff, Locator};
-use starlings_runtime::internal::names::{Candidacy, NodeForNames, RegistryPort};
+use starlings_runtime::internal::names::{Candidacy, NameClaim, NodeForNames, RegistryPort};
 use starlings_runtime::internal::services::NodeForServices;
-use starlings_runtime::{AnyPid, ChildSpec, Node, NodeInstance, OnConflict, SpawnError};
+use starlings_runtime::{AnyPid, ChildSpec, Node, NodeInstance, SpawnError};
 
 use super::{Names, NamesError, STANDBYS_SCOPE, candidates};
 use crate::groups::{CLOSING_SCOPE, Groups, fanout};
@@ -46,16 +46,10 @@ impl RegistryPort for NodeRegistry {
     fn register_successor(
         &self,
         node: &Node,
-        name: &str,
+        claim: NameClaim<'_>,
         pid: &AnyPid,
-        on_conflict: OnConflict,
     ) -> Result<Arc<Handoff>, SpawnError> {
-        node.names().register_successor(name, pid, on_conflict).map_err(|error| {
-            if let NamesError::Refused(NameError::Taken { .. }) = error {
-                return SpawnError::NameTaken(name.to_owned());
-            }
-            SpawnError::BadArguments(format!("cannot register the name {name:?}: {error}"))
-        })
+        node.names().register_successor(claim, pid).map_err(|error| spawn_error(claim.name, &error))
     }
 
     fn owner(&self, node: &Node, name: &str) -> Option<AnyPid> {
@@ -82,7 +76,9 @@ impl RegistryPort for NodeRegistry {
 
     fn are_candidacies_known(&self, node: &Node) -> bool {
         // A node that has just connected owes no acknowledgement until its list of services has arrived.
-        node.is_informed() && Groups::in_scope(node, STANDBYS_SCOPE).is_acknowledged()
+        node.is_informed()
+            && Services::of(node).has_met()
+            && Groups::in_scope(node, STANDBYS_SCOPE).is_acknowledged()
     }
 
     fn is_in_doubt(&self, node: &Node, name: &str, last: &NodeInstance) -> bool {
@@ -137,4 +133,12 @@ impl RegistryPort for NodeRegistry {
     fn is_known(&self, node: &Node) -> bool {
         Services::of(node).has_replicated_actors()
     }
+}
+
+/// The error of a spawn whose cluster name was refused.
+pub(super) fn spawn_error(name: &str, error: &NamesError) -> SpawnError {
+    if let NamesError::Refused(NameError::Taken { .. }) = error {
+        return SpawnError::NameTaken(name.to_owned());
+    }
+    SpawnError::BadArguments(format!("cannot register the name {name:?}: {error}"))
 }

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::ask;
 use starlings_replication::internal::proto::batch::{self, Batch, Need};
-use starlings_runtime::{AnyPid, CallError, NodeInstance};
+use starlings_runtime::internal::services::NodeForServices;
+use starlings_runtime::{AnyPid, CallError, NodeInstance, Reply};
 
 use super::claim::Terms;
 use super::conflict::Policy;
@@ -83,26 +84,29 @@ impl Names {
 }
 
 /// Answers another node's request. The response to an unknown request is empty.
-pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
+pub(super) fn answer(names: Names, question: &[u8], reply: Reply<Bytes>) {
     let messages = batch::read(question).unwrap_or_default();
     let question = messages.first().filter(|message| message.number == QUESTION);
     let Some((question, _)) = question.and_then(|message| message.read::<Question>()) else {
-        return Vec::new();
+        return reply.send(Bytes::new());
     };
+
     let done = match question {
-        Question::Register(registration) => register(names, registration, false),
-        Question::RegisterNewest(registration) => register(names, registration, true),
+        Question::Register(registration) => return register(names, registration, false, reply),
+        Question::RegisterNewest(registration) => {
+            return register(names, registration, true, reply);
+        }
         Question::Unregister { name } => {
-            let done = names.0.apply(|state, now, outbox| state.unregister(now, &name, outbox));
-            done.map_err(NamesError::from)
+            names.0.apply(|state, now, outbox| state.unregister(now, &name, outbox))
         }
         Question::SetMetadata { name, metadata } => {
-            let set = names
-                .0
-                .apply(|state, now, outbox| state.set_metadata(now, &name, metadata, outbox));
-            set.map_err(NamesError::from)
+            names.0.apply(|state, now, outbox| state.set_metadata(now, &name, metadata, outbox))
         }
     };
+    reply.send(encode_answer(done.map_err(NamesError::from)));
+}
+
+fn encode_answer(done: Result<(), NamesError>) -> Bytes {
     let pid_parts = |pid: &AnyPid| (pid.instance().clone(), pid.serial());
     let answer = match done {
         Ok(()) => Answer::Done,
@@ -118,16 +122,19 @@ pub(super) fn answer(names: &Names, question: &[u8]) -> Vec<u8> {
         }
         Err(error) => Answer::Failed(error.to_string()),
     };
-    Batch::of(QUESTION, Need::Required, &answer).to_vec()
+    Batch::of(QUESTION, Need::Required, &answer)
 }
 
-fn register(
-    names: &Names,
-    registration: Registration,
-    newest_wins: bool,
-) -> Result<(), NamesError> {
+/// Runs a claim in a task, because it may wait for other nodes. The peer's limit on open calls bounds these tasks.
+fn register(names: Names, registration: Registration, newest_wins: bool, reply: Reply<Bytes>) {
     let Registration { name, serial, metadata, notifies, takes_over } = registration;
-    let pid = AnyPid::unbound(names.0.node().instance().clone(), serial);
+    let node = names.0.node().clone();
+    let pid = node.pid_on(node.instance(), serial);
     let policy = if notifies { Policy::Notify } else { Policy::Exit };
-    names.put(&name, &pid, Terms { metadata, policy, takes_over, newest_wins }).map(drop)
+    let terms = Terms { metadata, policy, takes_over, newest_wins };
+
+    node.run(async move {
+        let done = names.register_local(&name, &pid, terms).await;
+        reply.send(encode_answer(done.map(drop)));
+    });
 }

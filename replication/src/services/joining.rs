@@ -10,18 +10,15 @@
 //! A wait gives up on a silent peer, so its check may still return `false` afterwards.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use starlings_runtime::internal::services::{NodeForServices, PidForServices, SHARED_WAIT_MAX};
+use starlings_runtime::internal::services::{
+    ANSWER_WAIT_MAX, NodeForServices, PidForServices, SHARED_WAIT_MAX,
+};
 use starlings_runtime::{Node, NodeId, NodeInstance};
 
 use super::{Services, home_of};
 use crate::driver::Service;
 use crate::proto::directory::Directory;
-
-/// How long [`Services::until_announced`] waits. 1 s is enough for a loaded node to answer, and a silent peer does not
-/// keep a program from opening a cache.
-const ANNOUNCE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How often discovery and the arrival of data are checked in turn. The data of a seed lists its own peers, which this node
 /// then dials and waits for in the second round.
@@ -40,10 +37,10 @@ impl Services {
     }
 
     /// Waits until all connected nodes know which services this one runs, and this one knows which they ran before, or
-    /// until they have been silent for `ANNOUNCE_WAIT_MAX`.
+    /// until they have been silent for `ANSWER_WAIT_MAX`.
     pub async fn until_announced(&self) {
         let is_announced = || self.directory.read(Directory::is_known);
-        self.node.state_waiters().within(ANNOUNCE_WAIT_MAX, is_announced).await;
+        self.node.state_waiters().within(ANSWER_WAIT_MAX, is_announced).await;
     }
 
     /// Whether the initial discovery has finished, and all discovered nodes have sent their data.
@@ -56,13 +53,16 @@ impl Services {
     /// has passed. After that, a service that knows no other replica is alone.
     pub async fn until_synced(&self) {
         let waiters = self.node.state_waiters();
+        let mut meetings = 0;
         for _ in 0..DISCOVERY_ROUNDS {
             waiters.until(|| self.has_discovered()).await;
+            meetings = self.meetings.load(Ordering::SeqCst);
             if !waiters.within(SHARED_WAIT_MAX, || self.node.is_informed()).await {
                 break;
             }
         }
         self.has_waited_for_sync.store(true, Ordering::Relaxed);
+        self.finished_meetings.fetch_max(meetings, Ordering::SeqCst);
     }
 
     /// Like [`Services::until_synced`], but once that has returned, it does not wait for peers that are still starting.
@@ -77,6 +77,45 @@ impl Services {
         };
         let is_synced = || !self.node.nodes().iter().any(is_awaited);
         self.node.state_waiters().within(SHARED_WAIT_MAX, is_synced).await;
+    }
+
+    /// Whether the node has been synced since it last got a new peer, or has given up waiting for that. Until then, it may not have
+    /// met the nodes that this peer knows.
+    #[must_use]
+    pub fn has_met(&self) -> bool {
+        let meetings = self.meetings.load(Ordering::SeqCst);
+        if self.finished_meetings.load(Ordering::SeqCst) >= meetings {
+            return true;
+        }
+
+        let is_synced = self.is_synced();
+        if is_synced {
+            self.finished_meetings.fetch_max(meetings, Ordering::SeqCst);
+        }
+        is_synced
+    }
+
+    /// Waits until [`Services::has_met`], for at most `ANSWER_WAIT_MAX`.
+    pub async fn until_met(&self) {
+        if self.has_met() {
+            return;
+        }
+
+        let meetings = self.meetings.load(Ordering::SeqCst);
+        let is_over =
+            || self.finished_meetings.load(Ordering::SeqCst) >= meetings || self.has_met();
+        self.node.state_waiters().within(ANSWER_WAIT_MAX, is_over).await;
+        self.finished_meetings.fetch_max(meetings, Ordering::SeqCst);
+    }
+
+    /// Waits until the names, groups and open caches of one node have arrived, or its session has ended.
+    pub async fn until_data_of(&self, node: &NodeId) {
+        let has_arrived = || {
+            let Some(peer) = self.node.connected_instance(node) else { return true };
+            !self.directory.lacks(&peer)
+                && self.opened().iter().all(|service| service.has_data_of(&peer))
+        };
+        self.node.state_waiters().until(|| has_arrived() || self.node.is_closing()).await;
     }
 
     /// Whether the node is synced, and each of its services reports that it is ready.

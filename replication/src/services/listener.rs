@@ -3,6 +3,7 @@
 //! The node calls the listener before it tells any actor, so a program that has received a `Down` finds the names of that
 //! actor free.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use starlings_runtime::internal::services::{DownReasonForServices, Follower, NodeForServices};
@@ -37,6 +38,7 @@ impl Services {
     fn on_session_up(&self, peer: &NodeInstance, is_hidden: bool) {
         if !is_hidden && self.node.knows_methods_of::<Server>(peer) {
             self.directory.handle(Input::Up { home: home_of(&self.node, peer), version: 1 });
+            self.meetings.fetch_add(1, Ordering::SeqCst);
         }
     }
 

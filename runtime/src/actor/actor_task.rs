@@ -51,15 +51,18 @@ impl<A: Actor> ActorTask<A> {
         handoff: Option<Arc<Handoff>>,
     ) -> Self {
         let mut cx = Cx::new(exit_reporter.node.clone(), cell, handoff);
+        let admission = exit_reporter.admission();
         let init = async move {
             // A keyed actor or a singleton first waits for the state of its previous instance.
             let arrived = match cx.handoff().and_then(Handoff::take_arrival) {
                 Some(arrival) => arrival.await,
                 None => Ok(()),
             };
-            if let Some(handoff) = cx.handoff()
-                && !handoff.begin_init(arrived)
-            {
+            let is_admitted = match admission {
+                Some(admission) if arrived.is_ok() => admission.await,
+                Some(_) | None => true,
+            };
+            if !is_admitted || cx.handoff().is_some_and(|handoff| !handoff.begin_init(arrived)) {
                 return InitResult { outcome: Err(ExitReason::Normal), cx };
             }
 

@@ -18,6 +18,7 @@ use crate::node::timers::Timed;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{ACTOR, Permit};
+use crate::scheduling::BoxFuture;
 use crate::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::spawn::outcome::{Answer, SpawnReceiver, SpawnReply};
 
@@ -62,6 +63,12 @@ impl ExitReporter {
     /// See [`SpawnReply::defer`]. Also returns `None` if the actor has already started.
     pub(crate) fn defer(&mut self) -> Option<SpawnReceiver> {
         self.spawn_reply.as_mut()?.defer()
+    }
+
+    /// Returns the future of [`Spawn::before_init`](crate::Spawn::before_init), if the spawn has one.
+    pub(super) fn admission(&self) -> Option<BoxFuture<'static, bool>> {
+        let before_init = self.spawn_reply.as_ref()?.options.before_init.as_ref()?;
+        Some((before_init.0)(self.cell.core().pid()))
     }
 
     /// Waits for `init`. Returns `None` if its timeout expires, or if the spawner gives up.

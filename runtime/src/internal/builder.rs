@@ -9,6 +9,7 @@ use starlings_macros::forward_to;
 use crate::ingress::Ingress;
 pub use crate::node::labels::{LabelError, Labels};
 pub use crate::node::parts::NodeParts;
+pub use crate::node::peers::HiddenNode;
 use crate::remote::carrier::Carrier;
 use crate::{AnyPid, Counters, Node, SupervisorSpec};
 

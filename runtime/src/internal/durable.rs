@@ -22,8 +22,7 @@ pub use crate::routing::detour::{BoxedReply, Detour};
 pub use crate::routing::node_refs::without_node_refs;
 use crate::routing::reference::Target;
 use crate::{
-    Actor, AnyPid, BoxFuture, Cx, DeadLetterReason, ExitReason, Info, Node, NodeId, RefCall,
-    WireError,
+    Actor, AnyPid, Cx, DeadLetterReason, ExitReason, Info, Node, NodeId, RefCall, WireError,
 };
 
 #[forward_to(Node)]
@@ -35,8 +34,6 @@ pub trait NodeForDurable {
     fn report_dead_letter(&self, to: Recipient<'_>, method: &str, reason: &DeadLetterReason);
     fn kill_for(&self, pid: &AnyPid, reason: ExitReason);
     fn has_lost_node(&self, node: &NodeId) -> bool;
-    fn delay_successors(&self, until: BoxFuture<'static, ()>);
-    fn has_transport(&self) -> bool;
     fn drain_time(&self) -> Duration;
     fn decode_with<T>(&self, decode: impl FnOnce() -> Result<T, WireError>) -> Result<T, String>;
     fn find_stopping_peers(&self) -> impl Future<Output = bool> + Send;

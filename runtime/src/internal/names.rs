@@ -10,11 +10,9 @@ pub use crate::call::open_calls::load_of;
 pub use crate::codec::Check;
 pub use crate::locator::{GroupId, Vacancy};
 pub use crate::node::per_thread::LOOKUP_SHARDS;
-pub use crate::node::registry::{Candidacy, RegistryPort};
+pub use crate::node::registry::{Candidacy, NameClaim, RegistryPort};
 pub use crate::remote::lookup::Broadcast;
-use crate::{
-    Actor, AnyPid, Call, DeadLetterReason, ExitReason, MethodKey, Node, Spawn, SpawnError,
-};
+use crate::{Actor, AnyPid, BoxFuture, Call, DeadLetterReason, ExitReason, MethodKey, Node, Spawn};
 
 #[forward_to(Node)]
 pub trait NodeForNames {
@@ -26,6 +24,7 @@ pub trait NodeForNames {
     fn ends_for_good(&self, pid: &AnyPid) -> bool;
     fn is_exiting(&self, pid: &AnyPid) -> bool;
     fn is_in_actor() -> bool;
+    fn until_last_writes(&self) -> impl Future<Output = ()> + Send;
     fn exit_within(&self, pid: &AnyPid, reason: ExitReason, within: Duration);
     fn deliver_to_all(
         &self,
@@ -61,7 +60,7 @@ pub trait ExitReasonForNames {
 pub trait SpawnForNames<A: Actor> {
     fn before_init(
         self,
-        prepare: impl Fn(&AnyPid) -> Result<(), SpawnError> + Send + Sync + 'static,
+        admit: impl Fn(&AnyPid) -> BoxFuture<'static, bool> + Send + Sync + 'static,
     ) -> Self;
     fn time_left(&self) -> Duration;
     fn note_waited(&mut self, waited: Duration);

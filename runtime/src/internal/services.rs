@@ -29,7 +29,7 @@ pub use crate::proto::retry::{
 };
 pub use crate::proto::splitmix::splitmix64;
 pub use crate::proto::timeouts::{
-    FAR_FUTURE, INSPECTION_WAIT_MAX, SHARED_WAIT_MAX, SHUTDOWN_DEFAULT, outlasts,
+    ANSWER_WAIT_MAX, FAR_FUTURE, INSPECTION_WAIT_MAX, SHARED_WAIT_MAX, SHUTDOWN_DEFAULT, outlasts,
 };
 pub use crate::remote::ahead::Ahead;
 use crate::{
@@ -91,6 +91,9 @@ pub trait NodeForServices {
     fn state_waiters(&self) -> &Waiters;
     fn hold_while(&self, needs: impl Fn(&NodeInstance) -> bool + Send + Sync + 'static);
     fn flush_before_successors(&self, flush: Flush);
+    fn delay_successors(&self, until: BoxFuture<'static, ()>);
+    fn has_transport(&self) -> bool;
+    fn is_hidden(&self) -> bool;
     fn on_phase(&self, phase: Phase, name: &'static str, step: fn(Node) -> BoxFuture<'static, ()>);
 }
 

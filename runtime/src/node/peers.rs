@@ -17,6 +17,10 @@ use crate::remote::peer::Peer;
 /// remained.
 pub(super) const PEERS_PRUNE_MIN: usize = 1024;
 
+/// The extension with which the builder marks a hidden node.
+#[derive(Debug)]
+pub struct HiddenNode;
+
 /// # Connecting and disconnecting
 impl Node {
     /// Sets the node's transport. Returns `false` if it already has one. The node drops the transport after its
@@ -108,6 +112,12 @@ impl Node {
     #[must_use]
     pub(crate) fn has_transport(&self) -> bool {
         self.carrier().is_some()
+    }
+
+    /// Whether the node connects to others without sharing names, groups or caches.
+    #[must_use]
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.find_extension::<HiddenNode>().is_some()
     }
 
     /// Returns the connected peer for a node, connecting first if necessary.

@@ -11,6 +11,10 @@ pub const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 /// If those services do not answer, the node continues without their state.
 pub const SHARED_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// How long a peer may leave a question unanswered before a claim, a successor or a new cache continues without it. 1 s is enough
+/// for a loaded or distant node, and short beside the timeouts of calls and spawns.
+pub const ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// How long a new candidate for a singleton or for shards waits until its peers have acknowledged it. 4 s is a round trip at
 /// the longest delay that an election tolerates. A peer that stays silent for so long is ignored.
 pub const INTRODUCTION_MAX: Duration = Duration::from_secs(4);

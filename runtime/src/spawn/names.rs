@@ -16,6 +16,8 @@ pub(crate) struct SpawnNames {
 pub(crate) enum ClusterName {
     /// A name of the registry, which each side of a partition may give away.
     Registered(String, OnConflict),
+    /// A name of the registry that no other node claims now, so that its actor need not wait for them.
+    Uncontested(String, OnConflict),
     /// A name that a quorum agrees on before `init`. It is never sent to another node.
     Strong(String),
 }
@@ -34,6 +36,11 @@ const SEVERAL: &str = "\u{1}several:";
 type Several = (Vec<String>, Vec<GroupName>);
 
 impl ClusterName {
+    fn encode(name: &str, on_conflict: OnConflict) -> Option<String> {
+        let (prefix, _) = PREFIXES.iter().find(|(_, policy)| *policy == on_conflict)?;
+        Some(format!("{prefix}{name}"))
+    }
+
     /// Returns `None` if the name has none of the [`PREFIXES`], which makes it a local name.
     fn decode(sent: &str) -> Option<Self> {
         for (prefix, on_conflict) in PREFIXES {
@@ -45,7 +52,7 @@ impl ClusterName {
     }
 
     pub(crate) fn as_str(&self) -> &str {
-        let (Self::Registered(name, _) | Self::Strong(name)) = self;
+        let (Self::Registered(name, _) | Self::Uncontested(name, _) | Self::Strong(name)) = self;
         name
     }
 }
@@ -58,9 +65,11 @@ impl SpawnNames {
         }
     }
 
-    /// Whether the names fit into [`SentNames`] without [`SEVERAL`].
-    fn is_plain(&self) -> bool {
-        self.groups.len() <= 1 && (self.local.is_none() || self.cluster.is_none())
+    /// Lets the actor take its name of the registry without waiting for the peers.
+    pub(crate) fn declare_uncontested(&mut self) {
+        if let Some(ClusterName::Registered(name, on_conflict)) = &mut self.cluster {
+            self.cluster = Some(ClusterName::Uncontested(std::mem::take(name), *on_conflict));
+        }
     }
 
     /// Returns the wire form, or `None` if there is a strong name.
@@ -68,14 +77,17 @@ impl SpawnNames {
         let mut names = Vec::from_iter(self.local.clone());
         match &self.cluster {
             Some(ClusterName::Registered(name, on_conflict)) => {
-                let (prefix, _) = PREFIXES.iter().find(|(_, policy)| policy == on_conflict)?;
-                names.push(format!("{prefix}{name}"));
+                names.push(ClusterName::encode(name, *on_conflict)?);
+            }
+            // An uncontested name is listed twice, which a node of 0.2.0 reads as one ordinary name.
+            Some(ClusterName::Uncontested(name, on_conflict)) => {
+                names.extend(vec![ClusterName::encode(name, *on_conflict)?; 2]);
             }
             Some(ClusterName::Strong(_)) => return None,
             None => {}
         }
 
-        if self.is_plain() {
+        if names.len() <= 1 && self.groups.len() <= 1 {
             return Some((names.pop(), self.groups.first().cloned()));
         }
 
@@ -93,6 +105,7 @@ impl SpawnNames {
         let mut this = Self { groups, ..Self::default() };
         for name in names {
             match ClusterName::decode(&name) {
+                Some(_) if this.cluster.is_some() => this.declare_uncontested(),
                 Some(name) => this.cluster = Some(name),
                 None => this.local = Some(name),
             }
@@ -121,5 +134,9 @@ mod tests {
         assert_eq!(names.encode(), Some((Some(several.to_owned()), None)));
         names.join((Some("größe".to_owned()), "x".repeat(200)));
         assert_eq!(names.encode().map(SpawnNames::decode), Some(names));
+
+        let cluster = Some(ClusterName::Uncontested("c".to_owned(), OnConflict::Exit));
+        let unique = SpawnNames { cluster, ..SpawnNames::default() };
+        assert_eq!(unique.encode().map(SpawnNames::decode), Some(unique));
     }
 }

@@ -17,6 +17,7 @@ use crate::node::Node;
 use crate::node::room::HeldPlace;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Restart, Shutdown};
+use crate::scheduling::BoxFuture;
 
 /// How much longer than the timeout of `init` a spawner waits for the answer. The actor's own node enforces that
 /// timeout as well, up to 128 ms late, and its answer confirms that the name is free again. A retry before that answer
@@ -61,9 +62,9 @@ pub(crate) struct Options {
 
 /// See [`Spawn::before_init`](super::Spawn::before_init).
 #[derive(Clone)]
-pub(crate) struct BeforeInit(pub(crate) Arc<Preparation>);
+pub(crate) struct BeforeInit(pub(crate) Arc<Admission>);
 
-type Preparation = dyn Fn(&AnyPid) -> Result<(), SpawnError> + Send + Sync;
+type Admission = dyn Fn(&AnyPid) -> BoxFuture<'static, bool> + Send + Sync;
 
 impl fmt::Debug for BeforeInit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -122,6 +123,22 @@ impl Options {
     /// node, whereas `supervised` is not.
     pub(crate) fn has_supervisor_on_any_node(&self) -> bool {
         self.shutdown.is_some()
+    }
+
+    /// Makes `init` wait for the last writes of the peers that the node has just lost, because the actor may replace one of theirs.
+    pub(crate) fn start_as_successor(&mut self, node: &Node) {
+        if node.has_last_writes() {
+            return;
+        }
+
+        let node = node.clone();
+        self.before_init = Some(BeforeInit(Arc::new(move |_| {
+            let node = node.clone();
+            Box::pin(async move {
+                node.until_last_writes().await;
+                true
+            })
+        })));
     }
 
     /// How long the spawner waits for the outcome of the spawn.

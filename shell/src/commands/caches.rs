@@ -127,12 +127,11 @@ fn put_typed<T: serde::Serialize + ?Sized>(
 fn level(word: &str) -> Result<Option<Confirm>, Failure> {
     Ok(match word.to_ascii_lowercase().as_str() {
         "local" => None,
-        "majority" => Some(Confirm::Majority),
-        "all" => Some(Confirm::All),
+        "connected" => Some(Confirm::Connected),
         count => {
-            let count = count.parse().map_err(|_| {
-                Failure::bad_command("LEVEL must be local, majority, all or a number")
-            });
+            let count = count
+                .parse()
+                .map_err(|_| Failure::bad_command("LEVEL must be local, connected or a number"));
             Some(Confirm::Nodes(count?))
         }
     })

@@ -99,7 +99,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Caches"]
     later caches::open: "cache open" "CACHE [max N]" "opens a replica of a cache on this node, with at most N entries";
     later caches::ready: "cache ready" "CACHE [MS]" "waits until the entries of the other replicas have arrived";
-    later caches::put: "cache put" "CACHE KEY JSON [ttl MS] [consistency LEVEL]" "sets a key, and waits until LEVEL nodes have the write; LEVEL is local, majority, all or a number";
+    later caches::put: "cache put" "CACHE KEY JSON [ttl MS] [consistency LEVEL]" "sets a key, and waits until LEVEL nodes have the write; LEVEL is local, connected or a number";
     now caches::new: "cache new" "CACHE KEY JSON" "sets a key that does not exist yet; returns false if the key already exists";
     now caches::count: "cache count" "CACHE KEY N" "adds N to a counter, and shows its value";
     later caches::fill: "cache fill" "CACHE FROM TO" "fills a cache with test data: the keys FROM to TO, each with its number as the value";

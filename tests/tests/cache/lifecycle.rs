@@ -21,7 +21,7 @@ fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let there = b.open_cache("c").await.unwrap();
         let here = a.open_cache("c").await.unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         let peer = b.pid::<Supervisor>(&b.whereis("starlings.caches").unwrap());
         peer.terminate_child("server/c".to_owned()).await.unwrap().unwrap();
         here.put("key", &1).unwrap();
@@ -84,7 +84,10 @@ async fn yields(operation: impl AsyncFn()) -> bool {
 async fn all_futures_yield(cache: &Cache) {
     let load = async || drop(cache.get_or_load("key", async { Ok::<_, ()>(1) }).await);
     assert!(yields(load).await, "get_or_load");
-    assert!(yields(async || drop(cache.confirm(Confirm::All, DEADLINE).await)).await, "confirm");
+    assert!(
+        yields(async || drop(cache.confirm(Confirm::Connected, DEADLINE).await)).await,
+        "confirm"
+    );
     assert!(yields(async || cache.ready().await).await, "ready");
     assert!(yields(async || drop(cache.changes("").await)).await, "changes");
 }
@@ -110,7 +113,7 @@ fn a_shutdown_waits_for_a_closing_that_is_under_way() {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let there = b.open_cache("c").await.unwrap();
         let here = a.open_cache("c").await.unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         let restart = stop_server(&b).await;
         here.put("key", &1).unwrap();
         let closing = world.spawn(here.clone().close());
@@ -132,7 +135,7 @@ fn nothing_opens_during_the_goodbye_of_a_node() {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let _there = b.open_cache("c").await.unwrap();
         let here = a.open_cache("c").await.unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         let restart = stop_server(&b).await;
         here.put("key", &1).unwrap();
         assert!(poll_once(pin!(a.shutdown())).await.is_pending());

@@ -1,5 +1,6 @@
 //! Caches as programs use them, on several nodes.
 
+mod creations;
 mod lifecycle;
 mod renewals;
 mod replicas;
@@ -57,9 +58,9 @@ fn a_write_replaces_what_its_node_has_seen_and_concurrent_writes_have_one_winner
 
         // The second write is made on the node whose clock is behind.
         here.put("seen", &1).unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         there.put("seen", &2).unwrap();
-        there.confirm(Confirm::All, DEADLINE).await.unwrap();
+        there.confirm(Confirm::Connected, DEADLINE).await.unwrap();
 
         assert_eq!([here.get("seen"), there.get("seen")], [Ok(Some(2)), Ok(Some(2))]);
         let winner: i32 = here.get("concurrent").unwrap().unwrap();
@@ -76,7 +77,7 @@ fn both_sides_of_a_partition_write_and_then_converge_without_a_loss() {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         here.put("removed", &0).unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
 
         cut_off(&world, &b).await;
         here.put("from a", &1).unwrap();
@@ -122,9 +123,9 @@ fn nodes_that_have_just_met_confirm() {
         let (a, b) = (start(&world, "a").await, start(&world, "b").await);
         let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
         connect(&a, &b).await;
-        there.confirm(Confirm::All, DEADLINE).await.unwrap();
+        there.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         here.put("key", &1).unwrap();
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!(there.get("key"), Ok(Some(1)));
         Ok(())
     });
@@ -142,7 +143,7 @@ fn a_cache_is_open_once_connected_nodes_know_it() {
             here.put("before", &1).unwrap();
             let there = b.open_cache(&name).await.unwrap();
             here.put("after", &2).unwrap();
-            here.confirm(Confirm::All, DEADLINE).await.unwrap();
+            here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
             assert_eq!(there.get("after"), Ok(Some(2)), "{name}");
             there.ready().await;
             assert_eq!(there.get("before"), Ok(Some(1)), "{name}");
@@ -188,7 +189,7 @@ fn a_removal_before_nodes_meet_reaches_loaded_values() {
 /// Goal: reachable replicas confirm a write, and `confirm` fails if there are too few of them.
 // promise: cache.confirm
 #[test]
-fn a_majority_confirms_while_one_of_three_is_away() {
+fn two_nodes_confirm_while_one_of_three_is_away() {
     simulate(async |world| {
         let [a, b, c] = cluster(&world, ["a", "b", "c"]).await;
         let mut caches = Vec::new();
@@ -197,20 +198,20 @@ fn a_majority_confirms_while_one_of_three_is_away() {
         }
         until(DEADLINE, async || caches[0].stats().replicas == 2).await.unwrap();
         caches[0].put("key", &1).unwrap();
-        caches[0].confirm(Confirm::All, DEADLINE).await.unwrap();
+        caches[0].confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!((caches[1].get("key"), caches[2].get("key")), (Ok(Some(1)), Ok(Some(1))));
         world.reset(&a, &c);
         world.reset(&b, &c);
         caches[0].put("key", &2).unwrap();
-        caches[0].confirm(Confirm::Majority, DEADLINE).await.unwrap();
+        caches[0].confirm(Confirm::Nodes(2), DEADLINE).await.unwrap();
         assert_eq!(caches[1].get("key"), Ok(Some(2)));
         let short = Duration::from_millis(20);
-        let all = caches[0].confirm(Confirm::All, short).await;
+        let all = caches[0].confirm(Confirm::Nodes(3), short).await;
         assert_eq!(all, Err(CacheError::Unconfirmed { has: 2, needs: 3 }));
         world.reset(&a, &b);
         until(DEADLINE, async || caches[0].stats().replicas == 0).await.unwrap();
-        let majority = caches[0].confirm(Confirm::Majority, short).await;
-        assert_eq!(majority, Err(CacheError::Unconfirmed { has: 1, needs: 2 }));
+        let two = caches[0].confirm(Confirm::Nodes(2), short).await;
+        assert_eq!(two, Err(CacheError::Unconfirmed { has: 1, needs: 2 }));
         assert_eq!(caches[0].confirm(Confirm::Nodes(1), short).await, Ok(()));
     });
 }
@@ -237,7 +238,7 @@ fn the_connected_nodes_confirm_without_a_lost_one() {
         caches[0].confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!(a.nodes(), [b.name().clone()]);
         assert_eq!(caches[1].get("key"), Ok(Some(2)));
-        assert!(caches[0].confirm(Confirm::All, Duration::from_secs(1)).await.is_err());
+        assert!(caches[0].confirm(Confirm::Nodes(3), Duration::from_secs(1)).await.is_err());
     });
 }
 
@@ -253,10 +254,10 @@ fn a_node_that_has_left_need_not_confirm() {
         others[1].put("key", &1).unwrap();
         c.shutdown().await;
         cache.put("other", &2).unwrap();
-        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        cache.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!((cache.get("key"), others[0].get("key")), (Ok(Some(1)), Ok(Some(1))));
         b.shutdown().await;
-        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        cache.confirm(Confirm::Connected, DEADLINE).await.unwrap();
     });
 }
 
@@ -276,7 +277,7 @@ fn nodes_that_come_and_go_leave_nobody_waiting() {
             pod.shutdown().await;
         }
         cache.put("key", &1).unwrap();
-        cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+        cache.confirm(Confirm::Connected, DEADLINE).await.unwrap();
     });
 }
 
@@ -491,7 +492,7 @@ fn a_bounded_replica_evicts_for_itself_alone() {
         for number in 0..5000 {
             large.put(&format!("key-{number}"), &number).unwrap();
         }
-        large.confirm(Confirm::All, DEADLINE).await.unwrap();
+        large.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!(small.len(), 1000);
         small.put("own", &1).unwrap();
         until(DEADLINE, async || large.contains("own")).await.unwrap();
@@ -532,10 +533,10 @@ fn times_may_be_as_long_as_they_can_be() {
         );
         until(DEADLINE, async || here.stats().replicas == 1).await.unwrap();
         here.put_with_ttl("key", &1, Duration::MAX).unwrap();
-        here.confirm(Confirm::All, Duration::MAX).await.unwrap();
+        here.confirm(Confirm::Connected, Duration::MAX).await.unwrap();
         assert_eq!((here.get("key"), there.get("key")), (Ok(Some(1)), Ok(Some(1))));
         assert_eq!(there.set_ttl("key", Duration::MAX), Ok(true));
-        there.confirm(Confirm::All, Duration::MAX).await.unwrap();
+        there.confirm(Confirm::Connected, Duration::MAX).await.unwrap();
         assert_eq!(
             here.get_or_load_with_ttl("other", Duration::MAX, async { Ok::<_, u8>(2) }).await.ok(),
             Some(2)
@@ -557,7 +558,7 @@ fn a_closed_cache_can_be_opened_again() {
         assert_eq!(handle.put("key", &2), Err(CacheError::NotOpen("c".to_owned())));
         // A removal that was not performed must not be confirmed.
         assert!(!handle.remove("key"));
-        let confirmed = handle.confirm(Confirm::All, DEADLINE).await;
+        let confirmed = handle.confirm(Confirm::Connected, DEADLINE).await;
         assert_eq!(confirmed, Err(CacheError::NotOpen("c".to_owned())));
         assert!(handle.set::<i32>("set").remove(&1).is_err());
         assert!(a.cache("c").is_err());

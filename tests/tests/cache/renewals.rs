@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings::caches::Confirm;
 use starlings::prelude::*;
 use starlings_fixtures::world::{cut_off, heal, mesh, simulate};
-use starlings_fixtures::{DEADLINE, secs};
+use starlings_fixtures::{DEADLINE, ms, secs};
 use tokio::time::sleep;
 
 const KEY: &str = "session";
@@ -18,7 +18,7 @@ fn assert_outcome(first: fn(&Cache), change: impl AsyncFn(&Cache), expected: Opt
         let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
         let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
         first(&here);
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
 
         cut_off(&world, &nodes[1]).await;
         assert_eq!(there.set_ttl(KEY, HOUR), Ok(true));
@@ -28,7 +28,7 @@ fn assert_outcome(first: fn(&Cache), change: impl AsyncFn(&Cache), expected: Opt
 
         heal(&world).await;
         for cache in [&there, &here] {
-            cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+            cache.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         }
         assert_eq!([here.get(KEY), there.get(KEY)], [Ok(expected), Ok(expected)]);
     });
@@ -49,6 +49,49 @@ fn a_renewal_changes_no_value() {
 fn a_renewal_revives_no_key() {
     assert_outcome(log_in, async |cache| assert!(cache.remove(KEY)), None);
     assert_outcome(log_in, async |cache| assert!(cache.set_ttl(KEY, secs(0)).unwrap()), None);
+}
+
+// promise: cache.renewal
+#[test]
+fn a_renewal_revives_no_key_that_has_a_version() {
+    let first =
+        |cache: &Cache| assert_eq!(cache.put_versioned_with_ttl(KEY, 1, &1_u32, HOUR), Ok(true));
+    assert_outcome(first, async |cache| assert!(cache.remove(KEY)), None);
+}
+
+/// Each node renews what the one before has renewed, and the last hears of the first renewals only afterwards.
+#[test]
+fn a_versioned_key_that_nodes_renew_in_turn_stays() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b", "c"], |builder| builder.cache("c")).await;
+        let caches = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        caches[0].put_versioned_with_ttl(KEY, 1, &1_u32, HOUR).unwrap();
+        sleep(secs(1)).await;
+        world.delay(&nodes[0], &nodes[2], ms(200)..=ms(200));
+
+        for place in [2, 2, 1, 0] {
+            assert_eq!(caches[place].set_ttl(KEY, HOUR), Ok(true));
+            sleep(ms(10)).await;
+        }
+        sleep(secs(5)).await;
+        assert!(caches.iter().all(|cache| cache.contains(KEY)));
+    });
+}
+
+/// The later removals push the logout out of the list of removals.
+#[test]
+fn a_renewal_revives_no_key_in_a_busy_cache() {
+    let log_out_among_many = async |cache: &Cache| {
+        assert!(cache.remove(KEY));
+        for number in 0..66_000_u32 {
+            cache.remove(&number.to_string());
+        }
+    };
+    assert_outcome(
+        |cache| cache.put_with_ttl(KEY, &1_u32, HOUR).unwrap(),
+        log_out_among_many,
+        None,
+    );
 }
 
 // promise: cache.renewal
@@ -107,6 +150,30 @@ fn a_renewal_does_not_keep_a_loaded_value_that_was_invalidated() {
     });
 }
 
+/// Sequence: a node loads a key whose value has expired there. Meanwhile, the other node reports its own expiry of that value.
+#[test]
+fn an_expiry_on_another_node_does_not_outdate_a_load() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
+        let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
+        // Of two concurrent writes, the beaten one is removed by an operation when the winner expires.
+        there.put(KEY, &0_u32).unwrap();
+        world.set_clock(&nodes[0], world.now() + secs(1));
+        here.put_with_ttl(KEY, &1_u32, secs(2)).unwrap();
+        sleep(secs(1)).await;
+        world.delay(&nodes[0], &nodes[1], secs(1)..=secs(1));
+        starlings::until(DEADLINE, async || !there.contains(KEY)).await.unwrap();
+
+        let load = async {
+            sleep(secs(3)).await;
+            Ok::<_, std::io::Error>(2_u32)
+        };
+        there.get_or_load(KEY, load).await.unwrap();
+        sleep(secs(5)).await;
+        assert_eq!([here.get(KEY), there.get(KEY)], [Ok(Some(2_u32)), Ok(Some(2))]);
+    });
+}
+
 #[test]
 fn a_removal_on_a_limited_replica_that_joined_late_beats_a_renewal() {
     simulate(async |world| {
@@ -129,6 +196,26 @@ fn a_removal_on_a_limited_replica_that_joined_late_beats_a_renewal() {
     });
 }
 
+/// The new replica learns from the limited one that the renewals are missing, and gets them from the other afterwards.
+#[test]
+fn a_replica_that_copies_from_a_limited_one_first_keeps_renewed_keys() {
+    simulate(async |world| {
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder).await;
+        let full = a.open_cache("c").await.unwrap();
+        b.open_cache("c").max_entries(10).await.unwrap();
+        for key in (0..100).map(|number| format!("{KEY}/{number}")) {
+            full.put_with_ttl(&key, &1_u32, HOUR).unwrap();
+            assert_eq!(full.set_ttl(&key, HOUR), Ok(true));
+        }
+        sleep(secs(5)).await;
+
+        world.delay(&a, &c, ms(100)..=ms(100));
+        let new = c.open_cache("c").await.unwrap();
+        sleep(secs(10)).await;
+        assert_eq!([full.len(), new.len()], [100, 100]);
+    });
+}
+
 /// Sequence: one node renews an old session and removes it. Before that, the other has put a new session, and renewed it.
 #[test]
 fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {
@@ -136,7 +223,7 @@ fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {
         let nodes = mesh(&world, ["a", "b"], |builder| builder.cache("c")).await;
         let [here, there] = nodes.each_ref().map(|node| node.cache("c").unwrap());
         log_in(&here);
-        here.confirm(Confirm::All, DEADLINE).await.unwrap();
+        here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
 
         cut_off(&world, &nodes[1]).await;
         there.put(KEY, &2_u32).unwrap();
@@ -146,7 +233,7 @@ fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {
         assert!(here.remove(KEY));
 
         heal(&world).await;
-        there.confirm(Confirm::All, DEADLINE).await.unwrap();
+        there.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         assert_eq!(here.get(KEY), Ok(Some(2_u32)));
     });
 }
@@ -165,7 +252,7 @@ fn a_removal_does_not_void_the_renewals_of_a_later_put_with_an_earlier_clock() {
         let there = b.cache("c").unwrap();
         there.put(KEY, &2_u32).unwrap();
         for _ in 0..3 {
-            there.confirm(Confirm::All, DEADLINE).await.unwrap();
+            there.confirm(Confirm::Connected, DEADLINE).await.unwrap();
             assert_eq!(here.get(KEY), Ok(Some(2_u32)));
             assert_eq!(there.set_ttl(KEY, HOUR), Ok(true));
         }

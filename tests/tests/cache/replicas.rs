@@ -135,7 +135,7 @@ fn a_limited_replica_misses_no_write_in_a_short_absence() {
         let [small, large] = write_during_absence(&world, secs(5)).await;
         heal(&world).await;
 
-        small.confirm(Confirm::All, DEADLINE).await.unwrap();
+        small.confirm(Confirm::Nodes(2), DEADLINE).await.unwrap();
         assert_eq!(large.len(), WRITES);
         until(DEADLINE, async || small.len() == 10).await.unwrap();
     });
@@ -149,13 +149,11 @@ fn a_replica_does_not_confirm_writes_that_were_evicted_during_its_absence() {
         heal(&world).await;
 
         let unconfirmed = Err(CacheError::Unconfirmed { has: 1, needs: 2 });
-        for by in [Confirm::Nodes(2), Confirm::Majority, Confirm::All] {
-            assert_eq!(small.confirm(by, secs(5)).await, unconfirmed);
-        }
+        assert_eq!(small.confirm(Confirm::Nodes(2), secs(5)).await, unconfirmed);
         assert_eq!(small.confirm(Confirm::Connected, secs(5)).await, Ok(()));
 
         small.put("later", &true).unwrap();
-        assert_eq!(small.confirm(Confirm::All, DEADLINE).await, Ok(()));
+        assert_eq!(small.confirm(Confirm::Nodes(2), DEADLINE).await, Ok(()));
         assert!(large.contains("later"));
     });
 }
@@ -171,7 +169,7 @@ fn a_waiting_confirm_counts_a_returned_replica_after_the_next_write() {
             until(DEADLINE, async || large.contains("awaited")).await.unwrap();
             small.put("later", &true).unwrap();
         };
-        let (confirmed, ()) = tokio::join!(small.confirm(Confirm::All, secs(60)), write_again);
+        let (confirmed, ()) = tokio::join!(small.confirm(Confirm::Nodes(2), secs(60)), write_again);
         assert_eq!(confirmed, Ok(()));
     });
 }

@@ -64,6 +64,74 @@ fn a_singleton_that_moves_in_a_shutdown_leaves_its_writes_to_its_successor() {
     });
 }
 
+/// Only `c` has received the confirmed write, and the standby is on `b`, which is far from `c`.
+async fn confirm_beside_the_standby_and_kill(world: &World, [a, b, c]: &[Node; 3]) {
+    sleep(secs(1)).await;
+    world.delay(a, b, ms(300)..=ms(300));
+    world.delay(b, c, ms(350)..=ms(350));
+
+    let cache = a.cache("c").unwrap();
+    cache.put("generation", &7_u32).unwrap();
+    cache.confirm(Confirm::Nodes(2), DEADLINE).await.unwrap();
+    world.partition(&[a], &[b]);
+    world.reset(a, b);
+    world.kill(a);
+}
+
+// promise: cache.recovery
+#[test]
+fn a_singleton_reads_the_confirmed_writes_of_a_killed_node() {
+    simulate_races(async |world| {
+        let nodes = three_replicas(&world).await;
+        for node in &nodes[..2] {
+            let singleton = spec::<Generation>(None).cluster_name("generation");
+            Supervisor::one_for_one().child(singleton).start(node).await.unwrap();
+        }
+
+        confirm_beside_the_standby_and_kill(&world, &nodes).await;
+        let singleton = nodes[1].names().get::<Generation>("generation");
+        until(DEADLINE, async || singleton.number().await.is_ok()).await.unwrap();
+        assert_eq!(singleton.number().await, Ok(8));
+    });
+}
+
+// promise: cache.recovery
+#[test]
+fn a_placed_child_reads_the_confirmed_writes_of_a_killed_node() {
+    simulate_races(async |world| {
+        let nodes @ [a, b, _] = &three_replicas(&world).await;
+        let placement = Placement::FirstOf(vec![a.name().clone(), b.name().clone()]);
+        let (child, generation): (_, Ref<Generation>) =
+            spec_on::<Generation>(placement, None).with_ref(b);
+        Supervisor::one_for_one().child(child).start(b).await.unwrap();
+
+        confirm_beside_the_standby_and_kill(&world, nodes).await;
+        until(DEADLINE, async || generation.number().await.is_ok()).await.unwrap();
+        assert_eq!(generation.number().await, Ok(8));
+    });
+}
+
+// promise: cache.recovery
+#[test]
+fn a_silent_peer_delays_the_successor_of_a_killed_node_by_a_second() {
+    simulate(async |world| {
+        let [a, b, c] = &three_replicas(&world).await;
+        for node in [a, b] {
+            let singleton = spec::<Generation>(None).cluster_name("generation");
+            Supervisor::one_for_one().child(singleton).start(node).await.unwrap();
+        }
+        sleep(secs(1)).await;
+
+        world.pause(c);
+        world.kill(a);
+        let killed_at = Instant::now();
+        until(DEADLINE, async || b.names().get::<Generation>("generation").number().await.is_ok())
+            .await
+            .unwrap();
+        assert!(killed_at.elapsed() < ms(1200), "{:?}", killed_at.elapsed());
+    });
+}
+
 // promise: cache.successor
 #[test]
 fn a_login_on_another_node_reads_what_the_previous_connection_has_saved() {
@@ -191,7 +259,7 @@ fn the_waits_of_exits_do_not_use_up_the_time_of_a_shutdown() {
         let tree = Supervisor::one_for_one().start(&a).await.unwrap();
         for name in (0..100).map(|number| format!("room {number}")) {
             let room = tree.start_child(spec::<Room>(()).id(&name)).await.unwrap();
-            a.names().register(&name, &room).unwrap();
+            a.names().claim(&name, &room).without_waiting().unwrap();
         }
 
         a.shutdown_within(secs(5)).await;

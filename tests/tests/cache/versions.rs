@@ -101,7 +101,7 @@ fn each_field_of_a_map_has_its_own_version() {
         assert_eq!(there.put_versioned("ada", 7, &70), Ok(true));
         assert_eq!(there.put_versioned_with_ttl("bob", 1, &10, secs(60)), Ok(true));
         for cache in &caches {
-            cache.confirm(Confirm::All, DEADLINE).await.unwrap();
+            cache.confirm(Confirm::Connected, DEADLINE).await.unwrap();
         }
 
         for map in [&here, &there] {

@@ -15,11 +15,11 @@ fn a_waiting_confirm_is_woken_only_when_it_can_finish() {
     simulate(async |world| {
         let [a, _b, c] = mesh(&world, ["a", "b", "c"], |builder| builder.cache("c")).await;
         let cache = a.cache("c").unwrap();
-        cache.confirm(Confirm::All, secs(5)).await.unwrap();
+        cache.confirm(Confirm::Nodes(3), secs(5)).await.unwrap();
         world.pause(&c);
         cache.put("first", &0).unwrap();
 
-        let kinds = [Confirm::All, Confirm::Connected, Confirm::Nodes(3), Confirm::Nodes(4)];
+        let kinds = [Confirm::Connected, Confirm::Nodes(3), Confirm::Nodes(4)];
         let waits = kinds.map(|by| (by, cache.clone())).map(async |(by, cache)| {
             let mut confirm = pin!(cache.confirm(by, secs(4)));
             let mut poll_count = 0;
@@ -35,11 +35,11 @@ fn a_waiting_confirm_is_woken_only_when_it_can_finish() {
 
         for number in 0..50 {
             cache.put("later", &number).unwrap();
-            cache.confirm(Confirm::Majority, secs(1)).await.unwrap();
+            cache.confirm(Confirm::Nodes(2), secs(1)).await.unwrap();
             sleep(ms(2)).await;
         }
         world.resume(&c);
         let unconfirmed = Err(CacheError::Unconfirmed { has: 3, needs: 4 });
-        assert_eq!(outcomes.await, [Ok(()), Ok(()), Ok(()), unconfirmed]);
+        assert_eq!(outcomes.await, [Ok(()), Ok(()), unconfirmed]);
     });
 }

@@ -47,13 +47,13 @@ async fn a_node_whose_clock_was_set_back_shares_names_and_groups() {
         let network = MemoryNetwork::default();
         let a = paused::start(&network, "a").await;
         let here = a.spawn::<Worker>(()).await.unwrap();
-        a.names().register("here", &here).unwrap();
+        a.names().claim("here", &here).without_waiting().unwrap();
         for incarnation in [u64::MAX, 1] {
             let b = live(&network, incarnation).await;
             b.connect(a.name(), Some("memory:a")).await.unwrap();
             assert_eq!(b.names_in(DEFAULT_SCOPE).whereis("here"), Some(b.bind(here.any())));
             let there = b.spawn::<Worker>(()).await.unwrap();
-            b.names_in(DEFAULT_SCOPE).register("there", &there).unwrap();
+            b.names_in(DEFAULT_SCOPE).claim("there", &there).without_waiting().unwrap();
             b.groups_in(DEFAULT_SCOPE).join("workers", &there).unwrap();
             let member = a.bind(there.any());
             let is_shared = |a: &Node| {

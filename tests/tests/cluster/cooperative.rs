@@ -16,7 +16,7 @@ async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {
     let alone = Node::builder("c@h").start().await.unwrap();
     let (nowhere, names) = (alone.on(peer.name()), node.names());
     let live = node.spawn::<Idle>(()).await.unwrap();
-    names.register("live", &live).unwrap();
+    names.claim("live", &live).without_waiting().unwrap();
     let remote = node.pid::<Idle>(peer.spawn::<Idle>(()).await.unwrap().any());
     let unreachable = alone.pid::<Idle>(remote.any());
     let dead = node.spawn::<Idle>(()).await.unwrap();

@@ -19,7 +19,7 @@ struct Member;
 impl Member {
     fn init(cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         cx.node().groups().join("members", &cx.pid())?;
-        cx.node().names().register("leader", &cx.pid())?;
+        cx.node().names().claim("leader", &cx.pid()).without_waiting()?;
         Ok(Self)
     }
 }

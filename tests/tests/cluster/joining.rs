@@ -64,7 +64,7 @@ fn a_node_has_the_names_and_the_declared_caches_of_its_peers_when_start_returns(
         let [a] = world.start(["a"], declaring).await?;
         set_discount(&a).await?;
         let till = a.spawn::<Till>("settings".into()).await?;
-        a.names().register("till", &till)?;
+        a.names().claim("till", &till).without_waiting()?;
 
         let check = async |builder| {
             let node = declaring(builder).await?;

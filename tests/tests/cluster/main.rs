@@ -1,5 +1,6 @@
 //! Connections, sessions, membership and labels, and messages between nodes, in virtual time.
 
+mod answers;
 mod busy_connection;
 mod clock_back;
 mod conservation;
@@ -9,6 +10,7 @@ mod deliveries;
 mod discovery;
 mod exit_visibility;
 mod heartbeats;
+mod incomplete;
 mod joining;
 mod labels;
 mod leaving;

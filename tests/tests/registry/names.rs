@@ -1,5 +1,6 @@
 //! Cluster names as programs use them: on several nodes, for actors of any of them.
 
+mod claims;
 mod failed_starts;
 mod logins;
 mod monitors;
@@ -69,13 +70,13 @@ fn is_free(node: &Node) -> bool {
 /// `connect`, the others before.
 // promise: name.keeps: An actor that has had a name for 5 s wins a conflict against an actor whose node has just
 // started or joined.
-// promise: name.taken: `register` fails if this node knows that the name already has an owner.
+// promise: name.taken: A claim fails if this node knows that the name already has an owner.
 #[test]
 fn a_newcomer_does_not_take_the_name_of_a_leader() {
     simulate(async |world| {
         let home = start(&world, "home").await;
         let owner = leader(&home).await;
-        home.names().register(NAME, &owner).unwrap();
+        home.names().claim(NAME, &owner).without_waiting().unwrap();
         let since = Instant::now();
         until(DEADLINE, async || since.elapsed() >= LEVEL_MIN).await.unwrap();
 
@@ -85,9 +86,13 @@ fn a_newcomer_does_not_take_the_name_of_a_leader() {
             if round % 2 == 0 {
                 connect(&newcomer, &home).await;
                 let taken = NameError::Taken { owner: owner.any().clone() };
-                assert_eq!(newcomer.names().register(NAME, &rival), Err(taken.into()), "{round}");
+                assert_eq!(
+                    newcomer.names().claim(NAME, &rival).without_waiting(),
+                    Err(taken.into()),
+                    "{round}"
+                );
             } else {
-                newcomer.names().register(NAME, &rival).unwrap();
+                newcomer.names().claim(NAME, &rival).without_waiting().unwrap();
                 let end = newcomer.monitor(&rival);
                 connect(&newcomer, &home).await;
                 assert_eq!(end.await.reason.kind(), "NameConflict", "{round}");
@@ -186,11 +191,11 @@ fn a_name_needs_a_node_that_runs_its_scope() {
         let (here, there) = (leader(&a).await, leader(&b).await);
         let names = a.names_in(SCOPE);
         let missing = Err(NamesError::NoScope(SCOPE.to_owned()));
-        assert_eq!(names.register(NAME, &here), missing);
+        assert_eq!(names.claim(NAME, &here).without_waiting(), missing);
 
         Supervisor::one_for_one().child(Names::child(SCOPE)).start(&a).await.unwrap();
         assert_eq!(names.claim(NAME, &there).await, Err(NamesError::Call(CallError::NoProc)));
-        names.register(NAME, &here).unwrap();
+        names.claim(NAME, &here).without_waiting().unwrap();
         assert_eq!(b.names_in(SCOPE).whereis(NAME), None);
     });
 }
@@ -243,7 +248,7 @@ fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
         let nodes = cluster(&world, ["a", "b", "c"]).await;
         let [a, b, c] = &nodes;
         let (first, second) = (leader(a).await, leader(c).await);
-        a.names().register(NAME, &first).unwrap();
+        a.names().claim(NAME, &first).without_waiting().unwrap();
         on_all(&nodes, has_name(&first)).await;
         let by_name = b.names().via::<Leader>(NAME);
         assert_eq!(by_name.call(Pid::serves_on).await.unwrap(), "a@h");
@@ -253,7 +258,7 @@ fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
         end.await;
         let succeed = async {
             on_all(&nodes, is_free).await;
-            c.names().register(NAME, &second).unwrap();
+            c.names().claim(NAME, &second).without_waiting().unwrap();
         };
         let (answer, ()) = tokio::join!(by_name.call(Pid::serves_on), succeed);
         assert_eq!(answer.unwrap(), "c@h");
@@ -269,7 +274,7 @@ async fn nodes_that_are_connected_in_a_line_agree_on_one_owner() {
     for name in ["a", "b", "c", "d", "e", "f"] {
         let node = paused::builder(&network, name).start().await.unwrap();
         let leader = leader(&node).await;
-        node.names().register(NAME, &leader).unwrap();
+        node.names().claim(NAME, &leader).without_waiting().unwrap();
         nodes.push(node);
         leaders.push(leader);
     }
@@ -295,7 +300,7 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
         let [a, b] = &nodes;
         let owner = leader(a).await;
         for name in [NAME, "kept"] {
-            a.names().register(name, &owner).unwrap();
+            a.names().claim(name, &owner).without_waiting().unwrap();
         }
         on_all(&nodes, |node| node.names().list().len() == 2).await;
         sever(&world, a, b);
@@ -319,7 +324,7 @@ fn the_name_of_an_actor_that_exits_becomes_free_on_all_nodes() {
     simulate(async |world| {
         let nodes = cluster(&world, ["a", "b", "c"]).await;
         let owner = leader(&nodes[0]).await;
-        nodes[0].names().register(NAME, &owner).unwrap();
+        nodes[0].names().claim(NAME, &owner).without_waiting().unwrap();
         on_all(&nodes, has_name(&owner)).await;
 
         nodes[0].kill(&owner);
@@ -339,7 +344,10 @@ async fn the_names_of_thousands_that_exit_at_once_become_free() {
     for node in &nodes {
         for n in 0..COUNT {
             let leader = node.spawn::<Leader>(()).group("all").await.unwrap();
-            node.names().register(&format!("{n} of {}", node.name()), &leader).unwrap();
+            node.names()
+                .claim(&format!("{n} of {}", node.name()), &leader)
+                .without_waiting()
+                .unwrap();
             leaders.push(leader);
         }
     }
@@ -362,7 +370,7 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
     let registering = tokio::spawn(async move {
         for n in 0..COUNT {
             let leader = leader(&a).await;
-            a.names().register(&format!("{n}"), &leader).unwrap();
+            a.names().claim(&format!("{n}"), &leader).without_waiting().unwrap();
             if n % 2 == 0 {
                 a.kill(&leader);
             }
@@ -392,7 +400,7 @@ async fn an_actor_that_exits_while_it_is_registered_leaves_nothing() {
         let (node, pid) = (a.clone(), leader.clone());
         let killing = tokio::spawn(async move { node.kill(&pid) });
         let _ = a.groups().join("all", &leader);
-        let _ = a.names().register(NAME, &leader);
+        let _ = a.names().claim(NAME, &leader).without_waiting();
         killing.await.unwrap();
         on_all(&nodes, |node| is_free(node) && node.groups().snapshot("all").is_empty()).await;
     }

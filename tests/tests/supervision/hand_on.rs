@@ -112,7 +112,7 @@ async fn live<T: Send + 'static>(
 async fn catch_up(node: &Node, with: &Node) {
     let mark = with.spawn::<Script>(Box::new(|_| {})).await.unwrap();
     let name = format!("{mark:?}");
-    with.names().register(&name, &mark).unwrap();
+    with.names().claim(&name, &mark).without_waiting().unwrap();
     until(DEADLINE, async || node.names().whereis(&name).is_some()).await.unwrap();
 }
 

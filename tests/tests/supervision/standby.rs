@@ -11,7 +11,7 @@ struct Leader;
 #[actor(name = "standby.leader")]
 impl Leader {
     fn init(cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
-        cx.node().names().register("leader", &cx.pid())?;
+        cx.node().names().claim("leader", &cx.pid()).without_waiting()?;
         Ok(Self)
     }
 }

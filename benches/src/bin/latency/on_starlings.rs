@@ -41,11 +41,6 @@ impl Probe {
     fn has_members(&self, group: String, cx: &mut Cx<Self>) -> bool {
         !cx.node().groups().members(&group).is_empty()
     }
-
-    #[call]
-    fn has_name(&self, name: String, cx: &mut Cx<Self>) -> bool {
-        cx.node().names().whereis(&name).is_some()
-    }
 }
 
 /// A resident.
@@ -155,10 +150,7 @@ impl Client {
                 self.node.groups().join(&key, member)?;
                 while !self.probe.has_members(key.clone()).await? {}
             }
-            "name" => {
-                self.node.names().register(&key, member)?;
-                while !self.probe.has_name(key.clone()).await? {}
-            }
+            "name" => self.node.names().claim(&key, member).await?,
             "spawn" => {
                 self.node.on(&self.server).spawn::<Probe>(()).await?;
             }

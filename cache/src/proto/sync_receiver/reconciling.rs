@@ -122,7 +122,7 @@ impl Receiver<'_> {
                 && write.end().is_none()
                 && !write.is_share()
             {
-                self.writer().log_operation(hash, dot, Extent::Write);
+                self.writer().log_operation(hash, dot, Extent::Obsolete);
             }
             self.writer().on_gone(hash, dot, None, outbox);
         }

@@ -565,7 +565,7 @@ impl Node {
     fn on_up(&mut self, peer: NodeInstance, outputs: &mut Outputs) {
         let home = AnyPid::unbound(peer, 0);
         self.act(outputs, |cache, now, outbox| {
-            cache.handle(now.at, KitInput::Up { home, version: 1 }, outbox);
+            cache.handle(now.at, KitInput::Up { home, version: crate::proto::VERSION }, outbox);
         });
     }
 }

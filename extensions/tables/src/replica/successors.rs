@@ -3,9 +3,11 @@
 //! A successor starts within milliseconds, and often reads the local replica in `init`. The replica learns only with the leader's
 //! next message that a write is committed, and the leader may be the node that has died.
 
-use starlings_runtime::internal::durable::NodeForDurable;
-use starlings_runtime::internal::services::{Follower, NodeForServices, PidForServices};
+use starlings_runtime::internal::services::{
+    ANSWER_WAIT_MAX, Follower, NodeForServices, PidForServices,
+};
 use starlings_runtime::{AnyPid, NodeEvent, NodeInstance};
+use tokio::time::timeout;
 
 use crate::service::WeakTables;
 
@@ -18,7 +20,7 @@ impl Follower for DeathListener {
         let node = tables.node().clone();
         if node.pid_on(peer, 0).is_on_dead_node() {
             node.delay_successors(Box::pin(async move {
-                let _ = tables.catch_up().await;
+                let _ = timeout(ANSWER_WAIT_MAX, tables.catch_up()).await;
             }));
         }
     }

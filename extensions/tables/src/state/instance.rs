@@ -10,9 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::internal::durable::{
-    CxForDurable, HeldReply, NodeForDurable, refuse_commit,
-};
+use starlings_runtime::internal::durable::{CxForDurable, HeldReply, refuse_commit};
 use starlings_runtime::internal::hosting::CxForHosting;
 use starlings_runtime::internal::services::{NodeForServices, ReadBack};
 use starlings_runtime::{Actor, AnyPid, Cx, ExitReason, Node};

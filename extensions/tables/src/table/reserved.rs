@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::internal::durable::NodeForDurable;
+use starlings_runtime::internal::services::NodeForServices;
 
 use crate::error::{TableError, counted};
 use crate::proto::View;

@@ -7,7 +7,7 @@ use starlings_replication::internal::proto::{Input, Output};
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use super::wire::{ACK, VALUES, Value};
-use super::{Claims, Fact, LEFT_BY, Outbox, State};
+use super::{Claims, Fact, LEFT_BY, Outbox, Owner, State};
 use crate::key::Key;
 
 /// Notifications other than the [events](super::Event) about owners.
@@ -146,13 +146,19 @@ impl State {
         std::mem::take(&mut self.news)
     }
 
-    /// Routes the values for a name to its owner, if it has one. Otherwise, starts the wait of their backlog, unless it
+    /// The owner that inherits the values for a name. A claim that may still fail inherits nothing.
+    #[must_use]
+    pub fn heir(&self, name: &Key) -> Option<&Owner> {
+        self.whereis(name).filter(|owner| !owner.claim.is_starting())
+    }
+
+    /// Routes the values for a name to its heir, if it has one. Otherwise, starts the wait of their backlog, unless it
     /// is running.
     pub(crate) fn route_values(&mut self, name: &Key) {
         if !self.handoffs.has(name) {
             return;
         }
-        let to = self.whereis(name).map(|owner| owner.home().instance().clone());
+        let to = self.heir(name).map(|owner| owner.home().instance().clone());
         let backlog = self.handoffs.route(name, to.as_ref());
         if !backlog.is_empty() {
             let why = "its node was lost before confirming the cast, which may have been handled";

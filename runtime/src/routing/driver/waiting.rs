@@ -158,7 +158,7 @@ impl Driver {
     pub(super) async fn wait_for_init(&mut self, bound: &Binding) {
         let router = Arc::clone(&self.router);
         let Router { context, key, .. } = &*router;
-        let mut init = pin!(bound.instance.until_init_ends(&context.node));
+        let mut init = pin!(bound.until_started(&router));
         router.note_starting();
 
         loop {

@@ -20,8 +20,8 @@ pub(in crate::routing) struct Binding {
     pub(in crate::routing) location: Location,
     /// Set until the instance is known to have started.
     is_unconfirmed: AtomicBool,
-    /// Whether the instance may lose its address to a concurrent start. Nothing would take a call out of its mailbox then, so
-    /// calls wait for its `init` too.
+    /// Whether the instance may lose its address to a concurrent claim, even if it is running. Calls and casts then wait until the
+    /// locator says that it has started.
     is_provisional: bool,
 }
 
@@ -87,9 +87,24 @@ impl Instance {
 }
 
 impl Binding {
-    /// Whether casts must still wait for the instance's `init`.
+    /// Whether casts must still wait for the instance's `init`, or for its claim to the address.
     pub(in crate::routing) fn is_starting(&self) -> bool {
-        self.is_unconfirmed.load(Ordering::Acquire) && self.instance.may_be_starting()
+        self.is_unconfirmed.load(Ordering::Acquire)
+            && (self.is_provisional || self.instance.may_be_starting())
+    }
+
+    /// Waits until the instance has started and holds its address. Returns `false` if it never will.
+    pub(in crate::routing) async fn until_started(&self, router: &Router) -> bool {
+        let Context { node, locator, .. } = &*router.context;
+        if !self.instance.until_init_ends(node).await {
+            return false;
+        }
+        if !self.is_provisional {
+            return true;
+        }
+
+        let owner = locator.locate(&router.key, Need::Started).await;
+        owner.is_ok_and(|owner| owner.pid == self.location.pid)
     }
 
     pub(in crate::routing) fn note_started(&self) {
@@ -117,7 +132,7 @@ impl Router {
 
         let is_provisional = !location.has_started && locator.has_competing_starts();
         let is_unconfirmed =
-            instance.may_be_starting() && (is_provisional || locator.needs_start_check(&self.key));
+            is_provisional || instance.may_be_starting() && locator.needs_start_check(&self.key);
         let is_unconfirmed = AtomicBool::new(is_unconfirmed);
         Arc::new(Binding { instance, location, is_unconfirmed, is_provisional })
     }

@@ -82,7 +82,7 @@ fn a_kill_before_or_during_a_shutdown_loses_no_write() {
                 let [a, b] = cluster(&world, ["a", "b"]).await;
                 let there = b.open_cache("c").await.unwrap();
                 let here = a.open_cache("c").stored_in(&file).await.unwrap();
-                here.confirm(Confirm::All, DEADLINE).await.unwrap();
+                here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
                 let restart = stop_server(&b).await;
                 here.put("key", &7_u32).unwrap();
                 if is_during {

@@ -3,9 +3,8 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use starlings::caches::Confirm;
 use starlings::inspection::Query;
-use starlings::nodes::{ForgetError, NodeBuilder};
+use starlings::nodes::ForgetError;
 use starlings::prelude::*;
 use starlings::tables::VotersError;
 use starlings::until;
@@ -307,28 +306,6 @@ fn a_voter_is_forgotten_only_once_it_is_dead_and_replaced() {
         let c = world.restart(&c).await.unwrap();
         until(DEADLINE, async || c.nodes().len() == 2).await.unwrap();
         put(&c, 1, 1).await;
-    });
-}
-
-#[test]
-fn crashed_pods_that_are_forgotten_leave_the_majority_of_a_cache() {
-    async fn shop(builder: NodeBuilder) -> Result<Node, Box<dyn std::error::Error>> {
-        let node = builder.start().await?;
-        let _: Cache = node.open_cache("sessions").await?;
-        Ok(node)
-    }
-    simulate(async |world| {
-        let [a, b, mut pod] = world.start(["a", "b", "pod0"], shop).await.unwrap();
-        let cache: Cache = a.open_cache("sessions").await.unwrap();
-        for crashes in 1..=4 {
-            sleep(10 * SECOND).await;
-            world.kill(&pod);
-            until(DEADLINE, async || b.forget_node(pod.name()).await == Ok(true)).await.unwrap();
-            [pod] = world.start([&format!("pod{crashes}")], shop).await.unwrap();
-            cache.put("k", &crashes).unwrap();
-            cache.confirm(Confirm::Majority, 5 * SECOND).await.unwrap();
-            cache.confirm(Confirm::All, 5 * SECOND).await.unwrap();
-        }
     });
 }
 

@@ -73,7 +73,7 @@ struct Line;
 #[actor(name = "shop.connection")]
 impl Connection {
     fn init(client: String, cx: &mut Cx<Self>) -> Result<Self> {
-        cx.node().names().register(&client, &cx.pid())?;
+        cx.node().names().claim(&client, &cx.pid()).without_waiting()?;
         cx.send_every(Duration::from_millis(1), || Line);
         Ok(Self)
     }
@@ -196,7 +196,9 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
                 node.groups().join(name, &node.spawn::<Cart>(()).await?)?;
             }
         }
-        ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
+        ["name", name] => {
+            node.names().claim(name, &node.spawn::<Cart>(()).await?).without_waiting()?;
+        }
         ["users", prefix, count] => users(&node, prefix, count.parse()?).await?,
         ["client", name] => _ = node.spawn::<Connection>((*name).to_owned()).await?,
         ["delays", count] => {
@@ -223,7 +225,7 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
 async fn users(node: &Node, prefix: &str, count: u32) -> Result<(), Failure> {
     for number in 0..count {
         let (name, user) = (format!("{prefix}{number}"), node.spawn::<Cart>(()).await?);
-        node.names().register(&name, &user)?;
+        node.names().claim(&name, &user).without_waiting()?;
         node.groups().join(&name, &user)?;
     }
     Ok(())

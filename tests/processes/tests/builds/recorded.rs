@@ -178,7 +178,7 @@ async fn plays(recording: &Recording) {
     until(DEADLINE, async || today.nodes().contains(third.name())).await.unwrap();
 
     // The recorded request asks to unregister this name.
-    today.names().register(recorder::ASKED, &worker).unwrap();
+    today.names().claim(recorder::ASKED, &worker).without_waiting().unwrap();
     let question = recording.question.clone();
     let answer = ask(&player.node, today.name(), NAMES, question).await.unwrap();
     assert_eq!(batch::read(&answer), batch::read(&recording.answer));

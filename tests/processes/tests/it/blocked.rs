@@ -43,7 +43,7 @@ fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
     let b = program.block_on(node("b").start()).unwrap();
     let cache_b = program.block_on(b.open_cache("prices").into_future()).unwrap();
     let flags_b = program.block_on(Flags::start(&b)).unwrap();
-    b.names().register("of b", b.system().unwrap()).unwrap();
+    b.names().claim("of b", b.system().unwrap()).without_waiting().unwrap();
     others.block_on(async {
         let a = node("a").start().await.unwrap();
         let cache_a = a.open_cache("prices").await.unwrap();
@@ -65,7 +65,7 @@ fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {
 
         let (blocked, began) = (block(&program), Instant::now());
         let me = a.system().unwrap();
-        a.names().register("of a", me).unwrap();
+        a.names().claim("of a", me).without_waiting().unwrap();
         a.groups().join("crew", me).unwrap();
         cache_a.put("tea", &7_u32).unwrap();
         let late = node("late").hidden().start().await.unwrap();

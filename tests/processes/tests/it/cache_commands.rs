@@ -28,7 +28,7 @@ fn writes_come_everywhere_and_watches_tell_of_them() {
     for shell in [&mut a, &mut b] {
         shell.until("cache keys c", &json!(["other"]));
     }
-    assert_eq!(a.ok("cache put c k 1 consistency all"), true);
+    assert_eq!(a.ok("cache put c k 1 consistency connected"), true);
     assert_eq!(b.ok("cache get c k"), 1);
     assert_eq!(a.refused("cache put c k 1 consistency some"), "BadCommand");
     // A counter remains a counter after a `put`, so that a service can keep counting.

@@ -137,7 +137,7 @@ async fn names_and_groups_reach_all_nodes_that_know_each_other_by_gossip() {
     }
     let (first, last) = (&nodes[1], &nodes[5]);
     let echo = first.spawn::<Echo>("hello".to_owned()).await.unwrap();
-    first.names().register("echo", &echo).unwrap();
+    first.names().claim("echo", &echo).without_waiting().unwrap();
     last.groups().join("echoes", &last.spawn::<Echo>("hi".to_owned()).await.unwrap()).unwrap();
     let deadline = Duration::from_secs(20);
     for node in &nodes {

@@ -200,7 +200,7 @@ async fn names_and_groups_keep_their_sessions_and_lose_nobody() {
 
     answers(&there).await;
     let names = |node: &Node| node.names_in("default");
-    names(&c).register("tally", &here).unwrap();
+    names(&c).claim("tally", &here).without_waiting().unwrap();
     until(DEADLINE, async || names(&b).whereis("tally").is_some()).await.expect("b sees the name");
     stays([&b, &c], [&a, &b]).await;
     assert!(names(&b).whereis("tally").is_some());

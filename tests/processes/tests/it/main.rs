@@ -46,5 +46,6 @@ mod starts;
 mod terminal;
 mod texts;
 mod two_builds;
+mod variables;
 
 use starlings_processes::binary;

@@ -74,7 +74,7 @@ async fn names_reach_nodes_that_were_met_through_another() {
     connect(&a, &b).await;
     connect(&c, &b).await;
     let idle = a.spawn::<Idle>(()).await.unwrap();
-    a.names().register("boss", idle.any()).unwrap();
+    a.names().claim("boss", idle.any()).without_waiting().unwrap();
     until(DEADLINE, async || c.names().whereis("boss").is_some()).await.unwrap();
     b.shutdown().await;
     meshed(&[&a, &c]).await;

@@ -177,12 +177,12 @@ async fn names_of_two_scopes_do_not_see_each_other() {
     let (a, b) = pair().await;
     let (one, two) = (a.spawn::<Member>(()).await.unwrap(), b.spawn::<Member>(()).await.unwrap());
     let names = |node: &Node, scope: &str| node.names_in(scope);
-    names(&a, SCOPE).register("boss", &one).unwrap();
+    names(&a, SCOPE).claim("boss", &one).without_waiting().unwrap();
     let seen = |node: &Node, scope: &str| names(node, scope).whereis("boss");
     until(DEADLINE, async || seen(&b, SCOPE).is_some()).await.expect("the name should reach `b`");
     assert_eq!(seen(&b, "default"), None);
     assert_eq!(seen(&a, "default"), None);
-    names(&b, "default").register("boss", &two).unwrap();
+    names(&b, "default").claim("boss", &two).without_waiting().unwrap();
     until(DEADLINE, async || seen(&a, "default").is_some())
         .await
         .expect("the name should reach `a`");

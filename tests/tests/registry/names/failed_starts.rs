@@ -191,7 +191,7 @@ fn callers_on_other_nodes_wait_for_a_start_and_begin_their_own_if_it_fails() {
 
 #[test]
 fn of_two_concurrent_starts_the_one_that_succeeds_gets_the_name_and_the_casts() {
-    // The good start ends before or after its node sees the other claim, and either claim may be the greater one.
+    // The good start is quick or slow, and either claim may be the greater one.
     for (millis, failing_at) in [(0, 0), (0, 1), (200, 0), (200, 1)] {
         simulate_races(async move |world| {
             let nodes = mesh(&world, ["a", "b", "c"], |builder| builder).await;
@@ -202,7 +202,8 @@ fn of_two_concurrent_starts_the_one_that_succeeds_gets_the_name_and_the_casts() 
             let failing = open(&nodes[failing_at], Start::Fails);
             let opening = open(&nodes[1 - failing_at], Start::SucceedsAfter { millis });
             let room = opening.await.unwrap().unwrap();
-            failing.await.unwrap().unwrap_err();
+            // If the good start has won the claim, the other one does not run its `init`.
+            assert!(failing.await.unwrap().ok().is_none_or(|pid| pid == room));
 
             assert_eq!(hall.lines().await, Ok(vec![1]));
             assert_eq!(room.lines().await, Ok(vec![1]));
@@ -302,26 +303,5 @@ fn a_cast_to_a_started_owner_costs_no_round_trip() {
             sleep(ms(10)).await;
         }
         assert!(began.elapsed() < ms(150), "{:?}", began.elapsed());
-    });
-}
-
-// promise: name.loser
-#[test]
-fn the_loser_of_two_concurrent_starts_exits_with_a_name_conflict() {
-    simulate(async |world| {
-        let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
-        fix_delay(&world, ms(10));
-        let starts = nodes.each_ref().map(|node| open(node, SUCCEEDS));
-        sleep(ms(1)).await;
-        let rooms = nodes.each_ref().map(|node| node.names().whereis(NAME).unwrap());
-        let exits = [0, 1].map(|index| nodes[index].monitor(&rooms[index]));
-
-        let [first, second] = starts;
-        let winner = first.await.unwrap().unwrap();
-        assert_eq!(second.await.unwrap().unwrap().any(), winner.any());
-
-        let [exit_on_a, exit_on_b] = exits;
-        let down = if *winner.any() == rooms[0] { exit_on_b.await } else { exit_on_a.await };
-        assert_eq!(down.reason.kind(), ExitReason::NAME_CONFLICT);
     });
 }

@@ -116,7 +116,7 @@ fn a_login_takes_an_ordinary_name_only_with_take_over() {
         let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
         let [a, b] = &nodes;
         let (ordinary, login) = (leader(a).await, leader(b).await);
-        a.names().register(NAME, &ordinary).unwrap();
+        a.names().claim(NAME, &ordinary).without_waiting().unwrap();
         on_all(&nodes, has_name(&ordinary)).await;
 
         let claim = || b.names().claim(NAME, &login).newest_wins();

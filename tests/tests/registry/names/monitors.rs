@@ -3,8 +3,8 @@
 use starlings::NamesError;
 use starlings::names::{NameEvent, NameLagged, TooManyMonitors};
 use starlings::prelude::*;
-use starlings_fixtures::world::{mesh, simulate};
-use starlings_fixtures::{alone, secs};
+use starlings_fixtures::world::{fix_delay, mesh, simulate};
+use starlings_fixtures::{alone, ms, secs};
 use tokio::time::sleep;
 
 const NAME: &str = "leader";
@@ -60,13 +60,15 @@ async fn news(watcher: &Pid<Watcher>) -> (Vec<Option<AnyPid>>, usize) {
 fn a_monitor_gets_each_owner_and_each_release_on_any_node() {
     simulate(async |world| {
         let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder).await;
+        // With equal delays, `a` hears of a takeover from the new owner's node first.
+        fix_delay(&world, ms(5));
         let (watcher, on_b, on_c) = (spawn(&a).await, spawn(&b).await, spawn(&c).await);
         let owned_by = |owner: &Pid<Watcher>| (vec![Some(owner.any().clone())], 0);
         let (monitor, owner) = a.names().monitor(NAME, &watcher).unwrap();
         assert_eq!(owner, None);
 
-        b.names().register("other", &on_b).unwrap();
-        b.names().register(NAME, &on_b).unwrap();
+        b.names().claim("other", &on_b).without_waiting().unwrap();
+        b.names().claim(NAME, &on_b).without_waiting().unwrap();
         assert_eq!(news(&watcher).await, owned_by(&on_b));
         assert_eq!(c.names().monitor(NAME, &on_c).unwrap().1.as_ref(), Some(on_b.any()));
 
@@ -84,7 +86,7 @@ fn a_monitor_gets_each_owner_and_each_release_on_any_node() {
         assert_eq!(news(&watcher).await, (vec![None], 0));
 
         assert!(a.names().demonitor(monitor) && !a.names().demonitor(monitor));
-        a.names().register(NAME, &watcher).unwrap();
+        a.names().claim(NAME, &watcher).without_waiting().unwrap();
         assert_eq!(news(&watcher).await, (vec![], 0));
     });
 }

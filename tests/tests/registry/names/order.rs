@@ -39,7 +39,7 @@ impl Witness {
 
 fn enter(node: &Node, key: &str, pid: &AnyPid) {
     node.groups().join(key, pid).unwrap();
-    node.names().register(key, pid).unwrap();
+    node.names().claim(key, pid).without_waiting().unwrap();
 }
 
 fn is_known(node: &Node, key: &str) -> bool {

@@ -114,7 +114,7 @@ fn refs_of_several_types_keep_one_order_and_those_of_a_wrong_type_fail_alone() {
 async fn the_error_names_an_interface_that_is_missing_or_differs() {
     let [a, b] = paused::pair().await;
     let bot = a.spawn::<Bot>(()).name("bot").await.unwrap();
-    a.names().register("bot", &bot).unwrap();
+    a.names().claim("bot", &bot).without_waiting().unwrap();
 
     let cause = "does not implement `chat.moderated`";
     for local in [a.get::<dyn Moderated>("bot"), a.names().get("bot")] {
@@ -139,7 +139,10 @@ fn an_interface_evolves_whether_or_not_its_actor_is_spawnable() {
         let [b] = mesh(&world, ["b"], |builder| builder.spawnable::<Parrot>()).await;
         let [c, d, caller] = mesh(&world, ["c", "d", "caller"], |builder| builder).await;
         for (name, node) in [("a", &a), ("c", &c)] {
-            node.names().register(name, &node.spawn::<Socket>(()).await.unwrap()).unwrap();
+            node.names()
+                .claim(name, &node.spawn::<Socket>(()).await.unwrap())
+                .without_waiting()
+                .unwrap();
             let earlier = caller.names().get::<dyn EarlierModerated>(name);
             assert_eq!(earlier.say("hi".into()).await.unwrap(), "hi");
             let later = caller.names().get::<dyn LaterModerated>(name);
@@ -147,7 +150,10 @@ fn an_interface_evolves_whether_or_not_its_actor_is_spawnable() {
         }
 
         for (name, node) in [("b", &b), ("d", &d)] {
-            node.names().register(name, &node.spawn::<Parrot>(()).await.unwrap()).unwrap();
+            node.names()
+                .claim(name, &node.spawn::<Parrot>(()).await.unwrap())
+                .without_waiting()
+                .unwrap();
             let evolving = caller.names().get::<dyn Moderated>(name);
             assert_eq!(evolving.say("hi".into()).await.unwrap(), "hi");
         }

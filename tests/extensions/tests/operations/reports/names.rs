@@ -22,8 +22,8 @@ async fn an_actor_is_found_by_each_name_that_it_has_at_present() {
     supervise(&node, Names::child("plugs")).await;
     let pid = node.spawn::<Stuck>(()).await.unwrap();
     node.register("socket", &pid).unwrap();
-    node.names().register("charger/c7\n", &pid).unwrap();
-    node.names_in("plugs").register("p1", &pid).unwrap();
+    node.names().claim("charger/c7\n", &pid).without_waiting().unwrap();
+    node.names_in("plugs").claim("p1", &pid).without_waiting().unwrap();
     let strong = node.register_strong("billing", &pid).await.unwrap();
 
     for name in ["socket", "charger/c7", "plugs:p1", "billing"] {
@@ -47,7 +47,7 @@ async fn a_long_list_of_names_is_shortened_but_searched_and_listed_in_full() {
     let pid = node.spawn::<Stuck>(()).await.unwrap();
     let names: Vec<_> = (100..200).map(|number| format!("plug-{number}")).collect();
     for name in &names {
-        node.names().register(name, &pid).unwrap();
+        node.names().claim(name, &pid).without_waiting().unwrap();
     }
 
     let row = found_by(&node, "plug-199").await;
@@ -63,7 +63,7 @@ async fn a_long_list_of_names_is_shortened_but_searched_and_listed_in_full() {
 async fn the_slowest_actor_of_a_type_is_named_by_its_cluster_name() {
     let node = on_one_clock().await;
     let pid = node.spawn::<Stuck>(()).await.unwrap();
-    node.names().register("charger/c7", &pid).unwrap();
+    node.names().claim("charger/c7", &pid).without_waiting().unwrap();
     pid.hang().unwrap();
     tokio::time::sleep(secs(3)).await;
 
@@ -77,10 +77,10 @@ async fn a_limit_bounds_the_names_that_are_looked_up_but_not_those_that_are_sort
     supervise(&node, Names::child("unused")).await;
     let first = node.spawn::<Stuck>(()).await.unwrap();
     for number in 100..200 {
-        node.names().register(&format!("plug-{number}"), &first).unwrap();
+        node.names().claim(&format!("plug-{number}"), &first).without_waiting().unwrap();
     }
     let last = node.spawn::<Stuck>(()).await.unwrap();
-    node.names().register("socket", &last).unwrap();
+    node.names().claim("socket", &last).without_waiting().unwrap();
 
     let actor = Query::new("actor").filter(format!("{:?}", first.any())).limit(1);
     let report = node.report(node.name(), actor.clone()).await.unwrap();

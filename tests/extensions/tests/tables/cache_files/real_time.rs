@@ -126,7 +126,7 @@ async fn a_closing_reports_that_its_last_save_failed() {
     let [a, b] = memory::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let _there = b.open_cache("c").await.unwrap();
     let here = a.open_cache("c").stored_in(&file).await.unwrap();
-    here.confirm(Confirm::All, DEADLINE).await.unwrap();
+    here.confirm(Confirm::Connected, DEADLINE).await.unwrap();
     let restart = stop_server(&b).await;
     let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
     supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();

@@ -23,7 +23,7 @@ async fn rival_adds(node: &Node, entry: u64) {
     let rival = node.spawn::<Ledger>(None).cluster_name("ledger").await.unwrap();
     rival.add(entry).await.unwrap().unwrap();
     node.stop_within(&rival, ExitReason::Normal, SECOND).await;
-    node.names().register("ledger", &first).unwrap();
+    node.names().claim("ledger", &first).without_waiting().unwrap();
 }
 
 async fn entries(node: &Node) -> Vec<u64> {

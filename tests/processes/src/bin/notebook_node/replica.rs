@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `number N` | N; if N is even, the next change removes it |
 //! | `page I` | the last number whose remainder is I, with padding |
+//! | `session N` | N; it is created if absent and renewed, and if N is even, the next change removes it |
+//! | `default` | the number of an `open`, created if absent before the replica has caught up, and renewed by each change |
 //! | `count` | a counter of all changes |
 //! | `highest` | the highest number, which is also its version |
 //! | `first` | the number of the first `open`; later ones write lower versions |
@@ -21,6 +23,8 @@ pub(crate) const NAME: &str = "numbers";
 const PAGES: u64 = 32;
 const PAGE_BYTES: usize = 16 << 10;
 
+const HOUR: Duration = Duration::from_secs(3600);
+
 #[derive(Serialize, Deserialize)]
 struct Page {
     number: u64,
@@ -34,6 +38,9 @@ pub(crate) async fn open(node: &Node, number: u64) -> Result<(), Failure> {
     if cache.put_versioned("first", u64::from(u32::MAX) - number, &number)? {
         println!("claimed {number}");
     }
+
+    cache.put_if_absent_with_ttl("default", &number, HOUR)?;
+    cache.set_ttl("default", HOUR)?;
 
     cache.ready().await;
     println!("opened {number}");
@@ -55,8 +62,12 @@ async fn change(cache: &Cache, number: u64) -> Result<(), Failure> {
     println!("attempted {number}");
     cache.increment("count", 1)?;
     cache.put(&format!("number {number}"), &number)?;
+    cache.put_if_absent_with_ttl(&format!("session {number}"), &number, HOUR)?;
+    cache.set_ttl(&format!("session {number}"), HOUR)?;
+    cache.set_ttl("default", HOUR)?;
     if number % 2 == 1 {
         cache.try_remove(&format!("number {}", number - 1))?;
+        cache.try_remove(&format!("session {}", number - 1))?;
     }
 
     let page = Page { number, padding: "x".repeat(PAGE_BYTES) };

@@ -109,7 +109,11 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     for name in [ASKED, CONTESTED] {
         names.register(now, key(name), &me.sibling(5), none.clone(), &mut Vec::new()).unwrap();
     }
-    third.names().register(CONTESTED, &third.spawn::<Worker>(()).await.unwrap()).unwrap();
+    third
+        .names()
+        .claim(CONTESTED, &third.spawn::<Worker>(()).await.unwrap())
+        .without_waiting()
+        .unwrap();
     says(NAMES, said(&mut names, &writer, true));
     // The player announces no address of its own, so the writer tells it about the other nodes.
     says(MESH, vec![Batch::of(1, Need::Required, &(None::<String>, false))]);
@@ -121,7 +125,7 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
         writer.groups().join("others", worker).unwrap();
     }
     writer.names().claim(OWNED, &workers[0]).metadata(data).notify().await.unwrap();
-    writer.names().register("other", &workers[0]).unwrap();
+    writer.names().claim("other", &workers[0]).without_waiting().unwrap();
     until(DEADLINE, async || is_complete(&player)).await.unwrap();
     writer.groups().leave(WORKERS, &workers[1]).unwrap();
     writer.names().re_register(OWNED, &workers[1]).unwrap();
@@ -136,11 +140,11 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     names.unregister(now, &key(ASKED), &mut Vec::new()).unwrap();
     says(NAMES, said(&mut names, &writer, false));
     until(DEADLINE, async || writer.names().whereis(ASKED).is_none()).await.unwrap();
-    writer.names().register(ASKED, &workers[0]).unwrap();
+    writer.names().claim(ASKED, &workers[0]).without_waiting().unwrap();
     let answer = ask(&player.node, writer.name(), NAMES, question.clone()).await.unwrap();
 
     writer.groups().join(LAST, &workers[0]).unwrap();
-    writer.names().register(LAST, &workers[0]).unwrap();
+    writer.names().claim(LAST, &workers[0]).without_waiting().unwrap();
     until(DEADLINE, async || is_settled(&player)).await.unwrap();
 
     let version = env!("CARGO_PKG_VERSION");

@@ -23,6 +23,8 @@ struct Cluster {
 #[derive(Debug, PartialEq)]
 struct Replica {
     numbers: BTreeSet<u64>,
+    sessions: BTreeSet<u64>,
+    default: Option<u64>,
     pages: BTreeSet<u64>,
     count: Option<u64>,
     highest: Option<u64>,
@@ -65,13 +67,15 @@ impl Cluster {
     }
 
     async fn replica(&mut self, node: usize) -> Replica {
-        for word in ["number", "page", "count", "highest", "first"] {
+        for word in ["number", "session", "default", "page", "count", "highest", "first"] {
             self.nodes.forget(word);
         }
         self.nodes.request(node, "dump", "dumped").await;
 
         Replica {
             numbers: self.nodes.printed("number"),
+            sessions: self.nodes.printed("session"),
+            default: self.nodes.printed("default").pop_first(),
             pages: self.nodes.printed("page"),
             count: self.nodes.printed("count").pop_first(),
             highest: self.nodes.printed("highest").pop_first(),
@@ -100,9 +104,12 @@ impl Cluster {
         let attempted = self.nodes.printed("attempted");
         let confirmed = self.nodes.printed("confirmed");
         for odd in confirmed.iter().filter(|number| *number % 2 == 1) {
-            assert!(replica.numbers.contains(odd), "{odd} is lost");
-            assert!(!replica.numbers.contains(&(odd - 1)), "{} has returned", odd - 1);
+            for numbers in [&replica.numbers, &replica.sessions] {
+                assert!(numbers.contains(odd), "{odd} is lost");
+                assert!(!numbers.contains(&(odd - 1)), "{} has returned", odd - 1);
+            }
         }
+        assert!(replica.default.is_some(), "a key that was created and renewed has vanished");
         assert_eq!(replica.pages.len(), PAGES);
 
         let count = replica.count.unwrap() as usize;
