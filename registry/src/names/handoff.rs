@@ -116,7 +116,7 @@ impl Names {
         self.0.node().at_end(pid, move || names.on_exit(&actor));
 
         let terms = Terms { policy: claim.on_conflict.into(), ..Terms::default() };
-        // A name that is taken for good is refused at once, before the actor joins its groups.
+        // A name that is taken for good is refused at once, without a task for the actor.
         let is_taken = || self.location(claim.name).is_some_and(|owner| owner.has_started);
         if claim.waits_for_peers && self.0.node().has_transport() && !is_taken() {
             handoff.start_if(Box::pin(self.clone().claim_as_successor(name, pid.clone(), terms)));

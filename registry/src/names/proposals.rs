@@ -58,6 +58,16 @@ impl Names {
                         None => continue,
                     }
                 }
+                // The actor's own earlier claim may be such a proposal. If the actor is in `init`, it must not wait for itself.
+                Err(taken @ NamesError::Refused(NameError::Taken { .. })) => {
+                    let position =
+                        self.0.apply(|state, now, _| state.facts_mut().begin_round_trip(now));
+                    self.until_seen_by_peers(&Proposal { position, is_takeover: false }).await;
+                    if self.whereis(name.as_str()).as_ref() == Some(pid) {
+                        return Err(taken);
+                    }
+                    continue;
+                }
                 Err(error) => return Err(error),
             };
 

@@ -1,9 +1,11 @@
 //! `put_if_absent` and `update` on a replica that may lack the key's value.
 
+use std::time::Duration;
+
 use starlings::caches::Confirm;
 use starlings::prelude::*;
-use starlings_fixtures::world::{cluster, mesh, simulate, simulate_races, start};
-use starlings_fixtures::{DEADLINE, connect, secs};
+use starlings_fixtures::world::{cluster, fix_delay, mesh, simulate, simulate_races, start};
+use starlings_fixtures::{DEADLINE, connect, ms, secs};
 use starlings_testing::World;
 use tokio::time::sleep;
 
@@ -91,13 +93,16 @@ fn of_two_nodes_that_have_started_alone_the_earlier_creation_wins() {
     });
 }
 
-/// Returns a replica without a limit, a limited one, and a key with the value 15 that the latter has evicted.
 async fn with_evicted_key(world: &World) -> (Cache, Cache, String) {
-    let [a, b] = mesh(world, ["a", "b"], |builder| builder).await;
-    let (full, limited) = (open(&a).await, b.open_cache("c").max_entries(10).await.unwrap());
+    evict_a_key(&mesh(world, ["a", "b"], |builder| builder).await, secs(3600)).await
+}
+
+/// Returns a replica without a limit, a limited one, and a key with the value 15 that the latter has evicted.
+async fn evict_a_key([a, b]: &[Node; 2], ttl: Duration) -> (Cache, Cache, String) {
+    let (full, limited) = (open(a).await, b.open_cache("c").max_entries(10).await.unwrap());
     let keys = Vec::from_iter((0..50).map(|number| format!("key{number}")));
     for key in &keys {
-        full.put(key, &15_u32).unwrap();
+        full.put_with_ttl(key, &15_u32, ttl).unwrap();
     }
 
     sleep(secs(5)).await;
@@ -130,6 +135,25 @@ fn an_update_that_removes_its_own_creation_removes_nothing_else() {
 
         sleep(secs(5)).await;
         assert_eq!(full.get(&key), Ok(Some(15_u32)));
+    });
+}
+
+/// The limited replica has evicted the value before its expiry, so its update is a creation. That arrives after the load has ended.
+#[test]
+fn an_update_on_a_limited_replica_outdates_a_concurrent_load() {
+    simulate(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
+        let (full, limited, key) = evict_a_key(&nodes, secs(20)).await;
+        sleep(secs(20)).await;
+        fix_delay(&world, ms(50));
+
+        let load = async {
+            limited.update(&key, |_| Some(2_u32)).unwrap();
+            Ok::<_, std::io::Error>(1_u32)
+        };
+        full.get_or_load(&key, load).await.unwrap();
+        sleep(secs(5)).await;
+        assert_eq!([full.get(&key), limited.get(&key)], [Ok(Some(2_u32)), Ok(Some(2))]);
     });
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Writer;
 use super::writing::Rank;
 use crate::proto::clock::Stamp;
-use crate::proto::entry::{Entry, Unstamped};
+use crate::proto::entry::{Dot, Entry, Unstamped};
 use crate::proto::interface::{Now, Outbox, PutError};
 use crate::proto::log::Extent;
 use crate::proto::table::hash;
@@ -88,11 +88,15 @@ impl Writer<'_> {
         key: &[u8],
         outbox: &mut Outbox,
     ) {
-        let winner = self.store.table().lookup(hash, key);
-        let Some(winner) = winner.filter(|it| !it.is_share() && !it.is_over(now)) else { return };
         if !self.peers.has_bounded() {
             return;
         }
+
+        // The creator cannot have evicted a value that was loaded here at the same time, and that value may be stale.
+        let before = self.store.table().lookup(hash, key).map(|winner| winner.dot());
+        self.on_key_removed(hash, Dot::NONE, outbox);
+        let winner = self.store.table().lookup(hash, key).filter(|it| Some(it.dot()) == before);
+        let Some(winner) = winner.filter(|it| !it.is_share() && !it.is_over(now)) else { return };
 
         let ttl = winner.end().map(|end| end.saturating_sub(now));
         let repeated = Unstamped::renewal(&winner, ttl, self.renewal_of(now, hash, &winner));

@@ -165,6 +165,19 @@ fn a_unique_name_waits_for_no_peer() {
 }
 
 #[test]
+fn an_actor_that_claims_twice_is_not_told_that_it_has_a_name_which_it_then_loses() {
+    simulate_races(async |world| {
+        let nodes = mesh(&world, ["a", "b"], |builder| builder).await;
+        let pids = join_all(nodes.iter().map(leader)).await;
+        let claim = async |place: usize| nodes[place].names().claim(NAME, &pids[place]).await;
+        let answers = join_all([0, 0, 1, 1].map(claim)).await;
+
+        let taken = Err(NameError::Taken { owner: nodes[0].names().whereis(NAME).unwrap() }.into());
+        assert_eq!(answers.iter().filter(|answer| **answer == taken).count(), 3, "{answers:?}");
+    });
+}
+
+#[test]
 fn a_cancelled_claim_leaves_the_name_free() {
     simulate(async |world| {
         let nodes = three(&world).await;
