@@ -356,7 +356,7 @@ const SMALL_REMOTE: &[Subject] = &[
     Erlang,
 ];
 
-pub static WORKLOADS: [Workload; 66] = [
+pub static WORKLOADS: [Workload; 67] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",

@@ -1,7 +1,7 @@
 //! Remembers which values were lately removed or replaced by one that has expired, so that a late renewal cannot bring them back.
 //!
 //! None of this is saved or copied: one replica that knows of an ending is enough to enforce it. The lists are needed only where a
-//! renewal's [base](super::entry::Base) shows nothing: once that has expired, on a replica that evicts, and beside 0.2.0.
+//! renewal's [base](super::entry::Base) shows nothing: once that has expired, in a cache with a limited replica, and beside 0.2.0.
 
 use std::collections::VecDeque;
 

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 /// The examples that tests run.
 const EXAMPLES: &[&str] =
-    &["bank", "carts", "counters", "farm", "farm_host", "service", "stored_carts"];
+    &["bank", "carts", "counters", "farm", "farm_host", "remote_spawn", "service", "stored_carts"];
 
 /// Returns the path of the shell. Set `STARLINGS_BIN` to test another binary instead.
 pub fn starlings() -> &'static Path {

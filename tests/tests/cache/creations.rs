@@ -126,6 +126,67 @@ fn an_update_of_an_evicted_key_replaces_nothing() {
     });
 }
 
+// promise: cache.creation
+#[test]
+fn a_limited_replica_gets_the_value_again_although_it_has_renewed_its_update() {
+    simulate(async |world| {
+        let (full, limited, key) = with_evicted_key(&world).await;
+        let add =
+            || limited.update(&key, |count: Option<u32>| Some(count.unwrap_or(0) + 1)).unwrap();
+        add();
+        assert_eq!(limited.set_ttl(&key, secs(3600)), Ok(true));
+        sleep(secs(5)).await;
+
+        add();
+        sleep(secs(5)).await;
+        assert_eq!(full.get(&key), Ok(Some(16_u32)));
+    });
+}
+
+/// The second replica updates the first one's result before the cluster's value has returned.
+// promise: cache.creation
+#[test]
+fn updates_of_an_evicted_key_on_two_replicas_replace_nothing() {
+    simulate(async |world| {
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder).await;
+        let second = c.open_cache("c").max_entries(10).await.unwrap();
+        let (full, first, _) = evict_a_key(&[a.clone(), b.clone()], secs(3600)).await;
+        let key = full
+            .keys()
+            .into_iter()
+            .find(|key| !first.contains(key) && !second.contains(key))
+            .unwrap();
+        for node in [&b, &c] {
+            world.delay(&a, node, ms(50)..=ms(50));
+        }
+
+        for cache in [&first, &second] {
+            cache.update(&key, |count: Option<u32>| Some(count.unwrap_or(0) + 1)).unwrap();
+            sleep(ms(10)).await;
+        }
+        sleep(secs(5)).await;
+        assert_eq!(full.get(&key), Ok(Some(15_u32)));
+    });
+}
+
+#[test]
+fn a_creation_lasts_as_long_as_the_longer_of_two_concurrent_renewals() {
+    for [first, second] in [[0, 1], [1, 0]] {
+        simulate(async |world| {
+            let (a, b) = (start(&world, "a").await, start(&world, "b").await);
+            let caches = [open(&a).await, open(&b).await];
+            create_and_renew(&caches[0]);
+            connect(&a, &b).await;
+            sleep(secs(1)).await;
+
+            assert_eq!(caches[first].set_ttl("key", secs(10)), Ok(true));
+            assert_eq!(caches[second].set_ttl("key", secs(60)), Ok(true));
+            sleep(secs(30)).await;
+            assert!(caches.iter().all(|cache| cache.contains("key")));
+        });
+    }
+}
+
 #[test]
 fn an_update_that_removes_its_own_creation_removes_nothing_else() {
     simulate(async |world| {

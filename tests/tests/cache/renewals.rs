@@ -216,6 +216,35 @@ fn a_replica_that_copies_from_a_limited_one_first_keeps_renewed_keys() {
     });
 }
 
+/// Sequence: `b` puts the key while `c` is cut off, and evicts `a`'s renewal. `c` then reads `b`'s log before that of `a`.
+#[test]
+fn a_limited_replica_that_returns_keeps_a_key_whose_renewal_was_evicted() {
+    simulate(async |world| {
+        let [a, b, c] = mesh(&world, ["a", "b", "c"], |builder| builder).await;
+        let full = a.open_cache("c").await.unwrap();
+        let limited = b.open_cache("c").max_entries(10).await.unwrap();
+        c.open_cache("c").max_entries(10).await.unwrap();
+        sleep(secs(2)).await;
+        cut_off(&world, &c).await;
+        sleep(secs(30)).await;
+
+        limited.put_with_ttl(KEY, &1_u32, HOUR).unwrap();
+        sleep(secs(1)).await;
+        assert_eq!(full.set_ttl(KEY, HOUR), Ok(true));
+        for key in (0..100).map(|number| format!("other/{number}")) {
+            full.put(&key, &0_u32).unwrap();
+            sleep(ms(60)).await;
+            assert!((0..3).all(|_| limited.get::<u32>(&key).is_ok()));
+        }
+        assert!(!limited.contains(KEY));
+
+        world.heal();
+        world.delay(&a, &c, ms(100)..=ms(100));
+        sleep(secs(60)).await;
+        assert!(full.contains(KEY));
+    });
+}
+
 /// Sequence: one node renews an old session and removes it. Before that, the other has put a new session, and renewed it.
 #[test]
 fn a_put_that_is_concurrent_with_a_removal_survives_although_it_is_renewed() {

@@ -10,7 +10,7 @@ use super::{report, sources};
 const RUNTIME_LINES_MAX: usize = 56_191;
 
 /// For the other libraries, the macros and the shell.
-const REST_LINES_MAX: usize = 113_734;
+const REST_LINES_MAX: usize = 113_751;
 
 #[test]
 fn the_product_stays_within_its_budgets() {

@@ -39,3 +39,14 @@ fn the_end_of_time_is_no_panic() {
     assert!(clock.stamp(0, None) > last);
     assert!(Clock { last: Stamp(u64::MAX) }.stamp(0, None) == Stamp(u64::MAX));
 }
+
+#[test]
+fn updates_of_a_creation_keep_its_moment_and_never_reach_an_earlier_creation() {
+    let wall_ms = 1_800_000_000_000;
+    let created = Stamp::of_creation(wall_ms);
+    let updated = (0..2000).fold(created, |stamp, _| stamp.of_update());
+
+    assert!(created < created.of_update() && updated < Stamp::of_creation(wall_ms - 1));
+    assert_eq!([created.moment(), updated.moment()], [Stamp(wall_ms << 16); 2]);
+    assert!(Stamp::of_creation(0).is_creation() && Stamp::of_creation(0) < created.moment());
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Writer;
 use super::writing::Rank;
 use crate::proto::clock::Stamp;
-use crate::proto::entry::{Dot, Entry, Unstamped};
+use crate::proto::entry::{Dot, Entry, Parts, Unstamped};
 use crate::proto::interface::{Now, Outbox, PutError};
 use crate::proto::log::Extent;
 use crate::proto::table::hash;
@@ -34,7 +34,7 @@ impl Writer<'_> {
     ) -> Result<(), PutError> {
         let current = self.store.table().lookup(new.hash(), new.key());
         let creation = match current.as_ref().filter(|current| !current.is_over(now.at)) {
-            Some(current) if self.may_be_beaten(current) => Some(current.stamp()),
+            Some(current) if self.may_be_beaten(current) => Some(current.stamp().of_update()),
             None if self.may_lack(new.hash(), operation) => Some(Stamp::of_creation(now.wall_ms)),
             Some(_) | None => None,
         };
@@ -68,15 +68,14 @@ impl Writer<'_> {
             }
     }
 
-    /// Whether a write is this replica's own creation, and a value that beats it may still arrive.
+    /// Whether a write is a creation, and a value that beats it may still arrive.
     fn may_be_beaten(&self, write: &Entry) -> bool {
         let is_unanswered = || {
             self.store.context.missing.has_any_of(hash(write.key()))
                 && !self.peers.have_all_seen(write.dot())
         };
-        write.stamp().is_creation()
-            && write.dot().replica == self.store.me
-            && (!self.store.has_caught_up || is_unanswered())
+        let is_early = write.dot().replica == self.store.me && !self.store.has_caught_up;
+        write.stamp().is_creation() && (is_early || is_unanswered())
     }
 
     /// Sends the value that has just beaten a creation to the replicas that may have evicted it. The creation stays hidden, because
@@ -85,7 +84,7 @@ impl Writer<'_> {
         &mut self,
         now: Duration,
         hash: u64,
-        key: &[u8],
+        creation: &Parts<'_>,
         outbox: &mut Outbox,
     ) {
         if !self.peers.has_bounded() {
@@ -93,9 +92,10 @@ impl Writer<'_> {
         }
 
         // The creator cannot have evicted a value that was loaded here at the same time, and that value may be stale.
-        let before = self.store.table().lookup(hash, key).map(|winner| winner.dot());
         self.on_key_removed(hash, Dot::NONE, outbox);
-        let winner = self.store.table().lookup(hash, key).filter(|it| Some(it.dot()) == before);
+        // Two repetitions of one creation must not answer each other.
+        let winner =
+            self.store.table().lookup(hash, creation.key).filter(|it| it.stamp() != creation.stamp);
         let Some(winner) = winner.filter(|it| !it.is_share() && !it.is_over(now)) else { return };
 
         let ttl = winner.end().map(|end| end.saturating_sub(now));

@@ -10,7 +10,7 @@ use starlings::until;
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, numbers};
 use starlings_fixtures::world::{
-    cut_off, heal, on_disk, start_tables, three_voters, three_voters_with,
+    cut_off, heal, on_disk, start_at_once, start_tables, three_voters, three_voters_with,
 };
 use starlings_fixtures::{DEADLINE, simulate};
 use starlings_tables::internal::shell::TablesForShell as _;
@@ -250,7 +250,7 @@ fn refusals_end_with_the_peers_that_have_refused() {
         let is_old = |peer: &NodeId| peer.as_str().starts_with("old");
         let refusing = async move |it: NodeBuilder| it.allow_peers(is_old).start().await;
         let old = world.start(["old0", "old1", "old2"], refusing).await.unwrap();
-        let new = world.start(["a", "b", "c"], async |it| it.start().await).await.unwrap();
+        let new = world.start(["a", "b", "c"], start_at_once).await.unwrap();
         for node in &new {
             assert!(node.check_working().is_err());
             node.ready().await;

@@ -169,8 +169,8 @@ fn hidden_nodes_are_in_nobodys_nodes() {
 /// Goal: a hidden shell warns that its answers describe its own state, and not that of the connected nodes.
 #[test]
 fn a_hidden_shell_says_that_its_answers_are_its_own() {
-    let asked = "cache open c; cache size c; group members g; global names; nodes";
-    for (options, notes) in [(&["--json", "--hidden"][..], 4), (&["--hidden"], 4), (&[], 0)] {
+    let asked = "group members g; global names; nodes";
+    for (options, notes) in [(&["--json", "--hidden"][..], 2), (&["--hidden"], 2), (&[], 0)] {
         let mut shell = std::process::Command::new(crate::binary::starlings());
         shell.args(["shell", "--name", "h@localhost", "--eval", asked]).args(options);
         shell.env("STARLINGS_COOKIE", crate::shell::COOKIE).env("STARLINGS_NAMES", "off");
@@ -190,21 +190,23 @@ fn hidden_nodes_take_no_part_in_names_groups_and_caches() {
     let mut a = Shell::start("a@localhost");
     let mut c = Shell::start("c@localhost");
     let mut hidden = Shell::start_with("h@localhost", &["--hidden"], crate::shell::COOKIE);
-    for shell in [&mut a, &mut c, &mut hidden] {
+    for shell in [&mut a, &mut c] {
         shell.ok("cache open cache");
     }
+    assert_eq!(hidden.refused("cache open cache"), "Hidden");
     let puts = |shell: &mut Shell, when: &str| {
         let (me, name) = (shell.text("self"), shell.name[..1].to_owned());
         shell.ok(&format!("group join {when}"));
         shell.ok(&format!("global register {name}.{when} {me}"));
-        shell.ok(&format!("cache put cache {name}.{when} 1"));
     };
     puts(&mut a, "before");
+    a.ok("cache put cache a.before 1");
     puts(&mut hidden, "before");
     hidden.connect(&a);
     hidden.connect(&c);
     c.connect(&a);
     puts(&mut a, "after");
+    a.ok("cache put cache a.after 1");
     puts(&mut hidden, "after");
     let at_a = a.me();
     for when in ["before", "after"] {
@@ -220,19 +222,16 @@ fn hidden_nodes_take_no_part_in_names_groups_and_caches() {
         assert_eq!(shell.ok(&format!("call {counter} get")), 2);
         assert_eq!(shell.ok("cache size cache"), 2);
     }
-    assert_eq!(hidden.ok("cache size cache"), 2);
     for when in ["before", "after"] {
         for shell in [&mut a, &mut c] {
             let members = shell.ok(&format!("group members {when}"));
             let own = if shell.name == "a@localhost" { shell.text("self") } else { at_a.clone() };
             assert_eq!(members, json!([own]), "{} of {when}", shell.name);
             assert_eq!(shell.ok(&format!("global whereis h.{when}")), json!(null));
-            assert_eq!(shell.ok(&format!("cache get cache h.{when}")), json!(null));
         }
         let own = hidden.text("self");
         assert_eq!(hidden.ok(&format!("group members {when}")), json!([own]));
         assert_eq!(hidden.ok(&format!("global whereis a.{when}")), json!(null));
-        assert_eq!(hidden.ok(&format!("cache get cache a.{when}")), json!(null));
     }
 }
 

@@ -170,10 +170,8 @@ async fn a_node_names_tls_as_the_reason_why_it_cannot_join_a_discovered_peer() {
         (builder("a@localhost", pipe("a@localhost")), "certificate identifies it as"),
         (builder("c@localhost", TcpPipe), "uses TLS, and this node does not"),
     ] {
-        let node = builder.discover(&hosts).start().await.unwrap();
-        let is_named =
-            async || node.check_working().is_err_and(|why| why.to_string().contains(cause));
-        starlings::until(DEADLINE, is_named).await.unwrap();
+        let why = builder.discover(&hosts).start().await.unwrap_err().to_string();
+        assert!(why.contains(cause), "{why}");
     }
 }
 

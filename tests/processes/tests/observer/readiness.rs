@@ -10,7 +10,7 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::until;
-use starlings_fixtures::{free_address, http::get};
+use starlings_fixtures::{free_address, http::get, world::start_at_once};
 
 const OLD: &str = "the cookie of the old secret";
 const NEW: &str = "the cookie of the new secret";
@@ -84,7 +84,7 @@ async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
                 true => new.discover(hosts(&[&old])),
                 false => new.keep_connected("a@h", old.address().unwrap()),
             };
-            let new = new.start().await.unwrap();
+            let new = start_at_once(new).await.unwrap();
             until_held_back(&new, NotWorkingKind::Refused);
             let observing = Observer::new("127.0.0.1:0").start(&new).await.unwrap();
             let (status, body) = get(&observing.address().to_string(), "/health/ready");
@@ -100,7 +100,7 @@ async fn nodes_that_share_a_wrong_cookie_do_not_work_but_one_of_them_holds_no_ot
     let x = pod("x@h", NEW).start().await.unwrap();
     let b = pod("b@h", OLD).discover(hosts(&[&a, &x])).start().await.unwrap();
     until(|| b.check_working().err(), Option::is_none);
-    let y = pod("y@h", NEW).discover(hosts(&[&a, &b, &x])).start().await.unwrap();
+    let y = start_at_once(pod("y@h", NEW).discover(hosts(&[&a, &b, &x]))).await.unwrap();
     y.ready().await;
     assert_eq!(y.nodes(), [x.name().clone()]);
     until_held_back(&y, NotWorkingKind::Refused);

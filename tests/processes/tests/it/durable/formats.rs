@@ -145,3 +145,27 @@ async fn renewed_entries_are_read() {
     }
     node.shutdown().await;
 }
+
+/// The file of node `a`, which had met no peer when it created its keys with `put_if_absent` and `update`.
+const CREATED: &[u8] = include_bytes!("format-2-created.redb");
+
+// promise: cache.durable
+#[tokio::test(flavor = "multi_thread")]
+async fn creations_are_read_and_keep_their_rank() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("c.redb");
+    std::fs::write(&file, CREATED).unwrap();
+    let network = MemoryNetwork::default();
+    let (a, b) = (start(&network, "a").await, start(&network, "b").await);
+    let cache = a.open_cache("c").stored_in(&file).await.unwrap();
+    let values = || ["created", "updated", "renewed"].map(|key| cache.get::<u32>(key).unwrap());
+    assert_eq!(values(), [Some(1), Some(2), Some(3)]);
+
+    // Unlike a write with the clock's stamp, a creation loses to a version.
+    b.open_cache("c").await.unwrap().put_versioned("updated", 1, &15_u32).unwrap();
+    a.connect_to(b.name()).at(b.address().unwrap()).await.unwrap();
+    assert_eq!(values(), [Some(1), Some(15), Some(3)]);
+    for node in [a, b] {
+        node.shutdown().await;
+    }
+}
