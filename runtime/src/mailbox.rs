@@ -25,7 +25,6 @@ pub(crate) mod queue;
 mod remote_backpressure;
 mod remote_casts;
 mod stopping;
-mod sync;
 mod thresholds;
 mod typed;
 mod waiting_calls;
@@ -37,11 +36,11 @@ pub(crate) use item::{AnyQueue, Baggage, Dropped, Fill, Item, Origin, Refused, T
 use layout::Locked;
 pub(crate) use layout::{AnyMailbox, Mailbox};
 pub(crate) use remote_backpressure::{Arrival, Verdict};
-use sync::{MutexGuard, Ordering};
 use typed::State;
 
 use crate::actor::events::Info;
 use crate::drain::work_tracking::{Incoming, Inlet};
+use crate::sync::{MutexGuard, Ordering};
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
 ///

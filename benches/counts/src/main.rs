@@ -26,6 +26,11 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("call_from_task", || Box::pin(local::call_from_task())),
     ("call_from_actor", || Box::pin(local::call_from_actor())),
     ("call_by_ref", || Box::pin(refs::call_by_ref())),
+    ("call_to_child", || Box::pin(refs::call_to_child())),
+    ("call_by_cluster_name", || {
+        Box::pin(refs::call_by_cluster_name())
+    }),
+    ("call_to_pool", || Box::pin(refs::call_to_pool())),
     ("call_by_interface", || Box::pin(refs::call_by_interface())),
     ("timer", || Box::pin(local::timer())),
     ("monitor", || Box::pin(local::monitor())),
@@ -34,6 +39,8 @@ const OPERATIONS: &[(&str, Operation)] = &[
     ("dynamic_child", || Box::pin(services::dynamic_child())),
     ("group_cast", || Box::pin(services::group_cast())),
     ("cache_write", || Box::pin(services::cache_write())),
+    ("cache_read", || Box::pin(services::cache_read())),
+    ("name_lookup", || Box::pin(services::name_lookup())),
     ("keyed_start", || Box::pin(keyed::start())),
     ("keyed_handoff", || Box::pin(keyed::handoff())),
     ("remote_cast", || Box::pin(remote::cast())),

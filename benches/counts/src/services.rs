@@ -1,4 +1,4 @@
-//! Operations of supervisors, process groups and caches, on one node.
+//! Operations of supervisors, process groups, caches and names, on one node.
 
 use std::time::Duration;
 
@@ -92,6 +92,43 @@ pub(crate) async fn cache_write() -> Outcome {
     count_once(REPEATS, async {
         for key in 0..REPEATS {
             cache.put_bytes(&key.to_be_bytes(), &[1; 64], None)?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// 64 bytes are read from one of 4,000 keys.
+pub(crate) async fn cache_read() -> Outcome {
+    const REPEATS: u64 = 4000;
+    let node = node().await?;
+    let cache = node.open_cache("prices").await?;
+    for key in 0..REPEATS {
+        cache.put_bytes(&key.to_be_bytes(), &[1; 64], None)?;
+    }
+
+    count_once(REPEATS, async {
+        for key in 0..REPEATS {
+            assert!(cache.get_bytes(&key.to_be_bytes()).is_some());
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// The owner of one of 1,000 cluster names is looked up.
+pub(crate) async fn name_lookup() -> Outcome {
+    const REPEATS: u64 = 1000;
+    let node = node().await?;
+    let names: Vec<_> = (0..REPEATS).map(|room| format!("room/{room}")).collect();
+    for name in &names {
+        node.spawn::<Counter>(()).cluster_name(name).await?;
+    }
+
+    let registry = node.names();
+    count_once(REPEATS, async {
+        for name in &names {
+            assert!(registry.whereis(name).is_some());
         }
         Ok(())
     })

@@ -62,7 +62,7 @@ impl Locator for NameLocator {
     }
 
     fn is_current(&self, name: &str, location: &Location) -> bool {
-        self.0.whereis(name).is_some_and(|owner| owner == location.pid)
+        self.0.read_owner(name, |owner| owner.pid == location.pid) == Some(true)
     }
 
     fn changed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ()> {

@@ -1,7 +1,7 @@
 //! Events that an actor receives in addition to its messages: downs, trapped exits, node events, and events from the
 //! node's services (groups, names and caches).
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -87,6 +87,8 @@ pub struct Info(Box<Inner>);
 
 /// The content of an [`Info`]. It is boxed because events share the mailbox with messages, which are often small.
 struct Inner {
+    /// The type of the content. An event is compared with a dozen types on its way to its handler.
+    type_id: TypeId,
     content: Content,
     /// The trace context of the message whose handler caused this event, if traces are enabled.
     follows: Option<Box<TraceContext>>,
@@ -200,7 +202,11 @@ impl Info {
 
     #[inline]
     fn following(content: Content, follows: Option<Box<TraceContext>>) -> Self {
-        Self(Box::new(Inner { content, follows, token: None, concern: None }))
+        let type_id = match &content {
+            Content::Down(_) => TypeId::of::<Down>(),
+            Content::Other(event) => (&**event as &dyn Any).type_id(),
+        };
+        Self(Box::new(Inner { type_id, content, follows, token: None, concern: None }))
     }
 
     /// Returns why the actor needs a handler for this event, or `None` if it may ignore the event.
@@ -236,10 +242,12 @@ impl Info {
     ///
     /// # Errors
     /// Returns `self` unchanged if the event has another type.
+    #[inline]
     pub fn downcast<T: Event>(self) -> Result<T, Self> {
-        if !self.is::<T>() {
-            return Err(self);
-        }
+        if self.is::<T>() { Ok(self.into_event()) } else { Err(self) }
+    }
+
+    fn into_event<T: Event>(self) -> T {
         let event = match self.0.content {
             Content::Down(down) => {
                 let mut down = Some(down);
@@ -253,23 +261,23 @@ impl Info {
             Content::Other(event) => (event as Box<dyn Any>).downcast().ok().map(|event| *event),
         };
         match event {
-            Some(event) => Ok(event),
+            Some(event) => event,
             None => unreachable!("the type was looked at"),
         }
     }
 
     /// Whether the event is a `T`.
     #[must_use]
+    #[inline]
     pub fn is<T: Event>(&self) -> bool {
-        let event: &dyn Any = self.event();
-        event.is::<T>()
+        self.0.type_id == TypeId::of::<T>()
     }
 
     /// Returns a reference to the event, if it is a `T`.
     #[must_use]
+    #[inline]
     pub fn get<T: Event>(&self) -> Option<&T> {
-        let event: &dyn Any = self.event();
-        event.downcast_ref()
+        if self.is::<T>() { (self.event() as &dyn Any).downcast_ref() } else { None }
     }
 }
 

@@ -207,8 +207,8 @@ impl ExitReporter {
         let cell = Arc::clone(&self.cell);
         let notifier = ExitNotifier { node, cell, reason, spawner };
         self.node.run(async move {
-            if let Some(mut stopped) = notifier.cell.core().take_stopping_tasks() {
-                stopped.recv().await;
+            if let Some(stopped) = notifier.cell.core().take_stopping_tasks() {
+                let _ = stopped.await;
             }
             notifier.node.linger(&*notifier.cell).await;
             // This is asked again, because the tasks and the children may have written since.

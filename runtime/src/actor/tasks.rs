@@ -5,6 +5,7 @@
 //! await point, so the actor's exit is reported only when all of its tasks have stopped. Source: Elixir's
 //! `Task.Supervisor.async_nolink`.
 
+mod background;
 pub(crate) mod continuations;
 mod request;
 #[cfg(feature = "streams")]
@@ -15,23 +16,22 @@ use std::fmt;
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
+use background::{Background, Origin, Switch};
 use parking_lot::Mutex;
 pub(crate) use request::Request;
-use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
+use tokio::sync::oneshot;
 
 use crate::actor::Actor;
-use crate::actor::cell::AnyCell;
+use crate::actor::cell::{ActorRecord, AnyCell};
 use crate::actor::events::Info;
 use crate::diagnostics::trace::CapturedTrace;
 use crate::hosting::effects;
 use crate::hosting::handoff::Busy;
 use crate::node::Node;
-use crate::node::tasks::NODE_TASK;
 use crate::ordered::OrdMap;
-use crate::panics::{catch_panic, caught};
+use crate::panics::catch_panic;
 use crate::reason::ExitReason;
-use crate::scheduling::running::{ForActor, act_for};
+use crate::scheduling::running::act_for;
 use crate::spawn::Spawning;
 
 /// Identifies a task of an actor.
@@ -39,7 +39,7 @@ use crate::spawn::Spawning;
 pub struct TaskRef(u64);
 
 impl TaskRef {
-    pub(crate) fn new(node: &Node) -> Self {
+    fn new(node: &Node) -> Self {
         Self(node.next_ref())
     }
 }
@@ -58,42 +58,49 @@ pub struct TaskDone<T> {
 #[derive(Default)]
 pub(crate) struct Tasks(OnceLock<Box<TaskSet>>);
 
+#[derive(Default)]
 struct TaskSet {
     /// Tasks whose result the actor still wants.
     running: Mutex<OrdMap<TaskRef, Running>>,
     /// Each async task holds a clone; blocking tasks hold none.
-    alive: mpsc::Sender<Infallible>,
-    /// Closes when all clones of `alive` are dropped.
-    stopped: TasksStopped,
+    alive: Alive,
     /// These do not make an actor busy, because a stream may never end.
     #[cfg(feature = "streams")]
     streams: streams::Streams,
 }
 
 struct Running {
-    task: AbortHandle,
-    /// Set if the task is a spawn.
-    request: Option<Request>,
-    /// Whether `Cx::then` has started the task.
-    is_continuation: bool,
+    switch: Arc<Switch>,
+    kind: Kind,
     _busy: Option<Busy>,
 }
 
-impl Running {
-    const fn new(task: AbortHandle, request: Option<Request>, busy: Option<Busy>) -> Self {
-        Self { task, request, is_continuation: false, _busy: busy }
-    }
+/// What has started a task.
+pub(crate) enum Kind {
+    Task,
+    /// `Cx::then`.
+    Continuation,
+    Spawn(Request),
+}
 
+/// An exiting actor puts the sender of its [`TasksStopped`] here, so that the last of its tasks drops it.
+type Alive = Arc<OnceLock<oneshot::Sender<Infallible>>>;
+
+/// Closes when no async task of the actor is left.
+pub(crate) type TasksStopped = oneshot::Receiver<Infallible>;
+
+impl Running {
     fn cancel(self) {
-        self.task.abort();
-        if let Some(request) = self.request {
+        self.switch.cancel();
+        if let Kind::Spawn(request) = self.kind {
             drop(request.close());
         }
     }
-}
 
-/// Closes when no async task of the actor is left.
-pub(crate) type TasksStopped = mpsc::Receiver<Infallible>;
+    const fn is_continuation(&self) -> bool {
+        matches!(self.kind, Kind::Continuation)
+    }
+}
 
 /// The mailbox entry for a task that has finished.
 #[derive(Debug)]
@@ -115,91 +122,96 @@ impl Tasks {
     pub(crate) fn start<T: Send + fmt::Debug + 'static>(
         &self,
         node: &Node,
-        cell: Arc<dyn AnyCell>,
+        owner: Arc<dyn ActorRecord>,
         work: impl Future<Output = T> + Send + 'static,
     ) -> TaskRef {
-        let task = TaskRef::new(node);
-        self.start_as(task, node, cell, work, send_result);
-        task
+        self.start_as(Kind::Task, node, owner, work, send_result)
     }
 
-    /// Like [`Tasks::start`], for work that needs to know its own `TaskRef`. `report` receives its result.
-    pub(crate) fn start_as<T: Send + 'static>(
+    /// Like [`Tasks::start`], but `report` receives the result.
+    pub(crate) fn start_as<T>(
         &self,
-        task: TaskRef,
+        kind: Kind,
         node: &Node,
-        cell: Arc<dyn AnyCell>,
+        owner: Arc<dyn ActorRecord>,
         work: impl Future<Output = T> + Send + 'static,
-        report: impl FnOnce(&dyn AnyCell, TaskRef, Result<T, ExitReason>) + Send + 'static,
-    ) {
-        let set = self.set();
-        let busy = cell.core().busy_guard();
-        // The tuple drops the work before the clone of `alive`, even if the task never starts.
-        let work = (work, set.alive.clone());
+        report: impl FnOnce(&Arc<dyn ActorRecord>, TaskRef, Result<T, ExitReason>) + Send + 'static,
+    ) -> TaskRef {
+        let task = TaskRef::new(node);
         let committed = effects::commit_signal(task);
-        let mut running = set.running.lock();
-        let work = node.task(CapturedTrace::carry(async move {
-            let (work, _alive) = work;
-            if let Some(committed) = committed
-                && committed.await.is_err()
-            {
-                return;
-            }
-            let serial = cell.core().pid().serial();
-            let work = NODE_TASK.scope((), ForActor { serial, future: work });
-            report(&*cell, task, caught(work).await);
-        }));
-        running.insert(task, Running::new(work.abort_handle(), None, busy));
+        let origin = Origin { committed, ..self.add_async(task, kind, owner) };
+        node.pooled_task(Background::new(origin, work, report));
+        task
     }
 
     /// Starts a task that spawns an actor, and whose result is the reply to the spawn.
     pub(crate) fn start_spawn<A: Actor>(
         &self,
         node: &Node,
-        cell: Arc<dyn AnyCell>,
+        owner: Arc<dyn ActorRecord>,
         spawn: impl FnOnce(Request) -> Spawning<A>,
     ) -> TaskRef {
         let task = TaskRef::new(node);
-        let set = self.set();
-        let busy = cell.core().busy_guard();
         let request = Request::of::<A>(task);
-        let work = (spawn(request.clone()), request.clone(), set.alive.clone());
-        let mut running = set.running.lock();
-        let work = node.task(CapturedTrace::carry(async move {
-            let (spawning, request, _alive) = work;
-            let outcome = caught(spawning).await;
-            // If the spawn succeeded, the parent already received its reply when the child started.
+        let origin = self.add_async(task, Kind::Spawn(request.clone()), owner);
+        let spawning = spawn(request.clone());
+
+        // If the spawn succeeds, the parent receives its reply when the child starts.
+        let report = move |owner: &Arc<dyn ActorRecord>, task, outcome| {
             if request.fail() {
-                send_result(&*cell, task, outcome);
+                send_result(owner, task, outcome);
             }
-        }));
-        running.insert(task, Running::new(work.abort_handle(), Some(request), busy));
+        };
+        node.pooled_task(Background::new(origin, spawning, report));
         task
     }
 
     pub(crate) fn start_blocking<T: Send + fmt::Debug + 'static>(
         &self,
         node: &Node,
-        cell: Arc<dyn AnyCell>,
+        owner: Arc<dyn ActorRecord>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
         if effects::holds_effects() {
             let own = node.clone();
-            return self.start(node, cell, async move {
+            return self.start(node, owner, async move {
                 let done = own.platform().spawn_program_blocking(work).await;
                 done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
             });
         }
+
         let task = TaskRef::new(node);
-        let busy = cell.core().busy_guard();
-        let mut running = self.set().running.lock();
+        let switch = self.add(task, Kind::Task, &*owner);
         let chain = CapturedTrace::current();
-        let work = node.platform().spawn_program_blocking(move || {
-            let _entered = (chain.enter(), act_for(cell.core().pid().serial()));
-            send_result(&*cell, task, catch_panic(work));
+        node.platform().spawn_program_blocking(move || {
+            if !switch.is_cancelled() {
+                let _entered = (chain.enter(), act_for(owner.core().pid().serial()));
+                send_result(&owner, task, catch_panic(work));
+            }
         });
-        running.insert(task, Running::new(work.abort_handle(), None, busy));
         task
+    }
+
+    /// Lists a task that is about to start.
+    fn add(&self, task: TaskRef, kind: Kind, owner: &dyn AnyCell) -> Arc<Switch> {
+        let switch = Arc::<Switch>::default();
+        let running =
+            Running { switch: Arc::clone(&switch), kind, _busy: owner.core().busy_guard() };
+        self.set().running.lock().insert(task, running);
+        switch
+    }
+
+    /// Like [`Tasks::add`], for a task that the actor's exit waits for.
+    fn add_async(&self, task: TaskRef, kind: Kind, owner: Arc<dyn ActorRecord>) -> Origin {
+        Origin {
+            task,
+            switch: self.add(task, kind, &*owner),
+            owner,
+            has_waker: false,
+            committed: None,
+            trace: CapturedTrace::current(),
+            _alive: Arc::clone(&self.set().alive),
+        }
     }
 
     /// Cancels a task. Returns `false` if the actor has already seen its result.
@@ -244,26 +256,31 @@ impl Tasks {
         self.set().running.lock().remove(&task).is_some()
     }
 
-    pub(crate) fn mark_continuation(&self, task: TaskRef) {
-        if let Some(running) = self.set().running.lock().get_mut(&task) {
-            running.is_continuation = true;
-        }
+    /// Has the futures of `Cx::then` polled again.
+    pub(crate) fn wake_continuations(&self) {
+        let running = self.set().running.lock();
+        running.values().filter(|it| it.is_continuation()).for_each(|it| it.switch.wake());
     }
 
     /// Counts the closures of `Cx::then` that have neither begun nor been cancelled.
     pub(crate) fn count_continuations(&self) -> usize {
         let Some(set) = self.0.get() else { return 0 };
-        set.running.lock().values().filter(|running| running.is_continuation).count()
+        set.running.lock().values().filter(|running| running.is_continuation()).count()
     }
 
     /// Cancels all tasks. If any is still running, returns a channel that closes when all have stopped.
     pub(crate) fn cancel_all(&mut self) -> Option<TasksStopped> {
-        let TaskSet { running, alive, stopped, .. } = *self.0.take()?;
+        let TaskSet { running, mut alive, .. } = *self.0.take()?;
         for task in running.into_inner().into_values() {
             task.cancel();
         }
-        drop(alive);
-        (!stopped.is_closed()).then_some(stopped)
+
+        let have_all_stopped = Arc::get_mut(&mut alive).is_some();
+        (!have_all_stopped).then(|| {
+            let (sender, stopped) = oneshot::channel();
+            alive.get_or_init(|| sender);
+            stopped
+        })
     }
 
     /// Unwraps the result of a task, or returns `None` if the task was cancelled. Any other event is returned as the
@@ -271,8 +288,10 @@ impl Tasks {
     pub(crate) fn unwrap_done(&self, info: Info) -> Result<Option<Info>, Info> {
         let Finished { task, done } = info.downcast::<Finished>()?;
         let running = self.0.get().and_then(|set| set.running.lock().remove(&task));
-        Ok(running.map(|Running { request, .. }| {
-            if let Some(child) = request.and_then(|request| request.close()) {
+        Ok(running.map(|Running { kind, .. }| {
+            if let Kind::Spawn(request) = kind
+                && let Some(child) = request.close()
+            {
                 child.claim();
             }
             done
@@ -280,21 +299,12 @@ impl Tasks {
     }
 
     fn set(&self) -> &TaskSet {
-        self.0.get_or_init(|| {
-            let (alive, stopped) = mpsc::channel(1);
-            Box::new(TaskSet {
-                running: Mutex::default(),
-                alive,
-                stopped,
-                #[cfg(feature = "streams")]
-                streams: streams::Streams::default(),
-            })
-        })
+        self.0.get_or_init(Box::default)
     }
 }
 
 fn send_result<T: Send + fmt::Debug + 'static>(
-    cell: &dyn AnyCell,
+    cell: &Arc<dyn ActorRecord>,
     task: TaskRef,
     result: Result<T, ExitReason>,
 ) {

@@ -6,10 +6,10 @@
 //! Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
 
 use super::layout::{Locked, Shared};
-use super::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
 use super::typed::State;
 use super::{Item, Mailbox};
 use crate::mailbox::queue::Queue;
+use crate::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
 
 /// The shortest backoff, in processor pauses of about 20 to 50 ns each. It is 0 under loom, where a pause only lets
 /// other threads run, which loom tries anyway.

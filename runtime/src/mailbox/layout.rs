@@ -6,9 +6,9 @@ use std::task::Waker;
 
 use super::contention::Backoff;
 use super::queue::Queue;
-use super::sync::{AtomicU64, Mutex, MutexGuard};
 use super::thresholds::Attention;
 use super::{AnyQueue, Item, Overflow, State};
+use crate::sync::{AtomicU64, Mutex, MutexGuard};
 
 /// The mailbox of an actor whose messages have the type `M`.
 ///

@@ -1,5 +1,5 @@
 //! Model checks the mailbox with loom: explores the interleavings of one or two senders with the actor, to check that
-//! no message or wake-up is lost. Tests that use `bounded` explore only those with at most three preemptions.
+//! no message or wake-up is lost. Tests that use `bounded_model` explore only those with at most three preemptions.
 
 mod closing;
 
@@ -20,6 +20,7 @@ use crate::message::erased::ActorType;
 use crate::reason::ExitReason;
 use crate::remote::backpressure::ReceiverKey;
 use crate::scheduling::BoxFuture;
+use crate::sync::bounded_model;
 
 /// Takes batches until the actor has to stop. Returns the messages and the exit reason.
 fn work_off(mailbox: &Mailbox<u32>) -> (Vec<u32>, ExitReason) {
@@ -45,17 +46,9 @@ fn work_off(mailbox: &Mailbox<u32>) -> (Vec<u32>, ExitReason) {
     })
 }
 
-/// Limits the search to interleavings with at most three preemptions, which takes seconds. Use it for models that are too
-/// large to explore in full.
-fn bounded() -> loom::model::Builder {
-    let mut model = loom::model::Builder::new();
-    model.preemption_bound = Some(3);
-    model
-}
-
 #[test]
 fn every_message_of_two_senders_comes_in_the_order_of_each() {
-    bounded().check(|| {
+    bounded_model().check(|| {
         let mailbox = Arc::new(Mailbox::new(8, Overflow::Refuse));
         let sender = |messages: &'static [u32]| {
             let mailbox = Arc::clone(&mailbox);
@@ -97,7 +90,7 @@ fn stop_is_seen_by_an_actor_that_goes_to_sleep() {
 /// The sender stops the actor after its message was accepted. A sender that is not woken would wait forever.
 #[test]
 fn sender_that_waits_for_room_is_woken_when_there_is_some() {
-    bounded().check(|| {
+    bounded_model().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
         mailbox.push(1, None).expect("the mailbox should have room");
         let sender = {
@@ -126,7 +119,7 @@ fn waiting(mailbox: &Arc<Mailbox<u32>>, message: u32) -> BoxFuture<'static, Resu
 /// One task owns both senders, and polls them in order.
 #[test]
 fn senders_that_wait_are_let_in_in_order_as_room_is_made() {
-    bounded().check(|| {
+    bounded_model().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
         mailbox.push(1, None).expect("the mailbox should have room");
         let mut sending = [2, 3].map(|message| Some(waiting(&mailbox, message)));
@@ -153,7 +146,7 @@ fn senders_that_wait_are_let_in_in_order_as_room_is_made() {
 /// that sender waits forever.
 #[test]
 fn sender_that_gives_up_leaves_its_turn_to_the_next() {
-    bounded().check(|| {
+    bounded_model().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
         mailbox.push(1, None).expect("the mailbox should have room");
         let hasty = waiting(&mailbox, 2);
@@ -193,7 +186,7 @@ fn sender_that_waits_for_room_gets_it_or_learns_of_the_end() {
     // Counts how often the sender got room, and how often it learned of the actor's exit.
     let outcomes = Arc::new([const { AtomicUsize::new(0) }; 2]);
     let counted = Arc::clone(&outcomes);
-    bounded().check(move || {
+    bounded_model().check(move || {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
         mailbox.push(1, None).expect("the mailbox should have room");
         let sender = {
@@ -247,7 +240,7 @@ fn info_is_seen_by_an_actor_that_goes_to_sleep() {
 fn senders_that_meet_at_the_lock_lose_nothing() {
     let met = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&met);
-    bounded().check(move || {
+    bounded_model().check(move || {
         let mut mailbox = Mailbox::new(8, Overflow::Refuse);
         mailbox.shared.locked.try_lock_can_fail = true;
         let mailbox = Arc::new(mailbox);
@@ -305,7 +298,7 @@ fn handle_once<M: Send + 'static>(mailbox: &Mailbox<M>) {
 /// would wait forever, or keep sending until its session is closed for flooding.
 #[test]
 fn peer_is_told_last_whether_it_is_to_pause() {
-    bounded().check(|| {
+    bounded_model().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Refuse));
         let (peer, recorder) = Recorder::peer();
         let fill = {

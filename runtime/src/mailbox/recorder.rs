@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::sync::Mutex;
 use crate::codec::WireError;
 use crate::codec::envelope::Envelope;
 use crate::identity::{Incarnation, NodeInstance};
@@ -13,6 +12,7 @@ use crate::remote::carrier::{LaneKey, Outlet, OutletError, Urgency};
 use crate::remote::peer::{Peer, Session};
 use crate::remote::wire::{self, Header};
 use crate::scheduling::BoxFuture;
+use crate::sync::Mutex;
 
 /// One entry for each pause (`true`) and resume (`false`).
 pub(super) struct Recorder(Mutex<Vec<bool>>);

@@ -5,11 +5,11 @@
 //! are queued then: it discards them, or hands them on.
 
 use super::queue::Queue;
-use super::sync::Ordering;
 use super::{AnyMailbox, Item, Mailbox, State};
 use crate::hosting::final_exit::FinalExit;
 use crate::lazy::SmallReason;
 use crate::reason::ExitReason;
+use crate::sync::Ordering;
 
 /// How far a mailbox has come towards its end.
 ///

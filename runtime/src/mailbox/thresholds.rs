@@ -1,7 +1,7 @@
 //! Two counts of messages, below which the senders and the actor stay on their fast paths.
 
-use super::sync::{AtomicU64, Ordering};
 use super::{AnyMailbox, Overflow, State};
+use crate::sync::{AtomicU64, Ordering};
 
 /// A threshold that every count of messages has reached.
 const ALWAYS: u64 = 0;

@@ -81,6 +81,10 @@ impl NameTable {
         self.pids.get(name).map(|pid| pid.sibling(pid.serial()))
     }
 
+    pub(crate) fn is_held_by(&self, name: &str, pid: &AnyPid) -> bool {
+        self.pids.get(name).is_some_and(|holder| *holder == *pid)
+    }
+
     /// Frees all names of an actor that has exited.
     pub(crate) fn forget(&self, serial: u64) {
         let mut held = self.held.lock();

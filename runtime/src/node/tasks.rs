@@ -1,13 +1,45 @@
-//! Tasks and blocking work that belong to a node, but to none of its actors.
+//! The tasks and the blocking work of a node.
 
 use tokio::task::JoinHandle;
 
+use super::Node;
 use crate::platform::Platform;
 use crate::remote::sender::NumberedSenders;
+use crate::scheduling::BoxFuture;
 
 tokio::task_local! {
     /// Set in the tasks of actors and routers, in those of `Node::task`, and in the program's blocking work.
     pub(crate) static NODE_TASK: ();
+}
+
+/// A simulator gets a new task each time, because it schedules and counts tokio's tasks. The futures are the same.
+impl Node {
+    /// Runs an actor of the type with this name in the node's [pool of tasks](super::task_pool).
+    pub(super) fn spawn_in_pool(&self, type_name: &'static str, actor: BoxFuture<'static, ()>) {
+        match self.platform().simulator() {
+            Some(_) => self.platform().spawn_actor(type_name, actor),
+            None => self.0.task_pool.spawn_actor(actor),
+        }
+    }
+
+    /// Like [`Node::task`], but cheaper, for work that nobody joins or aborts.
+    #[track_caller]
+    pub(crate) fn pooled_task(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed_work(Box::pin(NODE_TASK.scope((), work)));
+    }
+
+    #[track_caller]
+    fn spawn_boxed_work(&self, work: BoxFuture<'static, ()>) {
+        match self.platform().simulator() {
+            Some(_) => drop(self.platform().spawn(work)),
+            None => self.0.task_pool.spawn_work(work),
+        }
+    }
+
+    /// Ends the tasks that wait for an actor.
+    pub(crate) fn close_task_pool(&self) {
+        self.0.task_pool.close();
+    }
 }
 
 impl Platform {

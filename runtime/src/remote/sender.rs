@@ -194,6 +194,7 @@ impl NumberedSenders {
         HAS_NUMBERS.set(true);
         crate::diagnostics::timings::restart_draws();
         crate::scheduling::time_slice::restart();
+        crate::call::slot::forget_spares();
         Self(PhantomData)
     }
 

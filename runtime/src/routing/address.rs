@@ -27,7 +27,10 @@ use crate::scheduling::running::current_actor;
 
 /// A key or cluster name, bound to a node. Its methods must be called with the actor type of its [`AddressSpace`].
 #[derive(Clone)]
-pub struct Address {
+pub struct Address(Arc<Shared>);
+
+/// What the clones of an address share. Each call has a clone.
+struct Shared {
     space: AddressSpace,
     key: Arc<str>,
     router: OnceLock<Arc<Router>>,
@@ -37,34 +40,37 @@ impl Address {
     /// The key, or the cluster name.
     #[must_use]
     pub fn key(&self) -> &str {
-        &self.key
+        &self.0.key
     }
 
     /// Whether the actor stops when the last clone of this address is dropped.
     pub(super) fn owns_actor(&self) -> bool {
-        let Some(router) = self.router.get() else { return false };
+        let Some(router) = self.0.router.get() else { return false };
         let Mode::Fixed(fixed) = &router.mode else { return false };
         fixed.lifetime == Lifetime::StopsOnDrop
     }
 
     pub(super) fn context(&self) -> &Context {
-        &self.space.0.routers.context
+        &self.0.space.0.routers.context
     }
 
     pub(super) fn space(&self) -> &TypedSpace {
-        &self.space.0
+        &self.0.space.0
     }
 
     /// Returns the router, unless the key is invalid or the address does not take the messages of `actor`.
+    #[inline]
     pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
         if !self.space().actor.accepts(actor) {
             return Err(RefError::Mismatch("the address has another actor type".to_owned()));
         }
 
-        if self.router.get().is_none() {
-            self.context().locator.check(&self.key)?;
+        let Shared { space, key, router } = &*self.0;
+        if let Some(router) = router.get() {
+            return Ok(router);
         }
-        Ok(self.router.get_or_init(|| self.space.router(&self.key)))
+        self.context().locator.check(key)?;
+        Ok(router.get_or_init(|| space.router(key)))
     }
 
     /// Returns the pid to which a call may be sent at once, if there is one.
@@ -88,7 +94,7 @@ impl Address {
     /// Waits until the casts that this node has queued for the address have left.
     pub async fn until_casts_have_left(&self) {
         let routers = &self.space().routers.by_key;
-        let router = routers.get(&self.key).map(|router| Arc::clone(&router));
+        let router = routers.get(&self.0.key).map(|router| Arc::clone(&router));
         if let Some(router) = router {
             router.wait_behind_casts().await;
         }
@@ -153,6 +159,6 @@ pub(super) fn bad_address(error: &RefError) -> CastError {
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Address").field(&self.context().space).field(&self.key).finish()
+        f.debug_tuple("Address").field(&self.context().space).field(&self.0.key).finish()
     }
 }

@@ -32,6 +32,10 @@ trait Instances: Send + Sync + 'static {
     /// Fails if the address will never have another instance.
     fn current(&self, node: &Node, key: &str) -> Result<Option<AnyPid>, RefError>;
 
+    fn is_current(&self, node: &Node, key: &str, instance: &AnyPid) -> bool {
+        matches!(self.current(node, key), Ok(Some(pid)) if pid == *instance)
+    }
+
     /// Notified when the address may have another instance.
     fn changes<'a>(&'a self, node: &'a Node, key: &str) -> &'a Notify;
 
@@ -50,6 +54,10 @@ impl Instances for LocalNames {
             return Err(RefError::BadAddress(RegisterError::BadName.to_string()));
         }
         Ok(node.whereis(name))
+    }
+
+    fn is_current(&self, node: &Node, name: &str, instance: &AnyPid) -> bool {
+        node.has_name(instance, name)
     }
 
     fn changes<'a>(&'a self, node: &'a Node, name: &str) -> &'a Notify {
@@ -148,8 +156,7 @@ impl Locator for LocalLocator {
     }
 
     fn is_current(&self, key: &str, location: &Location) -> bool {
-        let Ok(Some(pid)) = self.instances.current(&self.node, key) else { return false };
-        pid == location.pid
+        self.instances.is_current(&self.node, key, &location.pid)
     }
 
     fn changed<'a>(&'a self, key: &'a str) -> BoxFuture<'a, ()> {

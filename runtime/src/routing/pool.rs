@@ -19,6 +19,7 @@ use crate::remote::backpressure::ReceiverKey;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::returns::{Receipt, Stamp};
+use crate::scheduling::running::current_actor;
 
 /// What the router of a group keeps instead of one current instance.
 #[derive(Default)]
@@ -66,6 +67,16 @@ impl Pool {
             Purpose::Call => context.locator.pick_for_call(key, number, &vacancy)?,
         };
         Some(Instance::of(&context.node, context.actor, &pid))
+    }
+
+    /// Picks the member for a call, unless the call would have to wait. A member that calls its own group is avoided, because
+    /// it could not answer itself.
+    pub(super) fn member_now(&self, router: &Router) -> Option<Instance> {
+        if router.route.lock().is_driven() {
+            return None;
+        }
+        let caller = current_actor().map(|serial| router.context.node.own_pid(serial));
+        self.pick(router, Purpose::Call, caller.as_slice())
     }
 
     /// Picks the member for a call, and waits if there is none.

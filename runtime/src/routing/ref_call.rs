@@ -1,7 +1,8 @@
 //! A call through a [`Ref`](crate::Ref): it follows the address from one instance to the next, under one deadline.
 //!
-//! [`RefCall`] erases the types of the call (`erased`), and passes it to `follow`, which records the outcome. `successive` or
-//! `pooled` picks each instance, and `attempt` sends the call to it.
+//! [`RefCall`] erases the types of the call (`erased`), and passes it to `follow`, which records the outcome. That sends it
+//! straight to an instance that is running on this node. Otherwise `successive` or `pooled` picks each instance, and `attempt`
+//! sends the call to it.
 
 mod attempt;
 #[cfg(feature = "ractor")]
@@ -16,15 +17,17 @@ mod successive;
 use std::any::Any;
 use std::fmt;
 use std::future::IntoFuture;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 #[cfg(feature = "ractor")]
 pub(crate) use self::backpressure::RelayedCall;
 use self::continued::within_stop;
 use self::erased::TypedCall;
-use self::follow::follow;
-use self::sent::Detached;
+use self::follow::Following;
 pub use self::sent::PendingRefCall;
+use self::sent::{Answering, Detached};
 use super::reference::Target;
 use crate::actor::Actor;
 use crate::call::no_deadline::NO_DEADLINE;
@@ -33,7 +36,6 @@ use crate::call::{CALL_TIMEOUT_MAX, DecodeReply};
 use crate::error::CallError;
 use crate::error::reference::RefError;
 use crate::message::erased::{ActorType, Typed};
-use crate::scheduling::BoxFuture;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
 /// over from one that has failed.
@@ -110,57 +112,123 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     #[track_caller]
     pub fn wait(self) -> Result<R, RefError> {
         let node = self.target.router(ActorType::of::<A>())?.context.node.clone();
-        node.platform().runtime().block_on(self.run(None))
+        node.platform().runtime().block_on(self.into_future())
     }
 
-    /// Performs the call. `detached` is set if it was sent or forwarded.
-    async fn run(self, detached: Option<Box<Detached>>) -> Result<R, RefError> {
+    /// `detached` is set if the call is sent or forwarded.
+    #[inline]
+    fn prepare(self, detached: Option<Box<Detached>>) -> Prepared<A, R> {
         let timeout = self.time_limit();
-        let Self { target, mut message, decode, keep_open, counted_as, .. } = self;
-
-        // A detour either answers the call, or leaves the message for the usual path.
-        if const { A::TYPE_FLAGS.is_durable }
-            && let Some(detour) = target.detour()
-        {
-            let mut lent = Some(Box::new(message) as Box<dyn Any + Send>);
-            if let Some(reply) = within_stop(detour.call(&mut lent, timeout)).await? {
-                let Ok(reply) = reply.downcast::<R>() else {
-                    unreachable!("a method has one type of reply")
-                };
-                return Ok(*reply);
-            }
-
-            let Some(Ok(returned)) = lent.map(|message| message.downcast::<A::Message>()) else {
-                unreachable!("the detour has declined the message")
-            };
-            message = *returned;
-        }
-
-        if A::PROXY_FOR.is_some() && target.detour().is_some() {
-            return Err(RefError::BadAddress(NO_DETOUR.to_owned()));
-        }
-
-        let watch = if target.has_deadline() { None } else { Some(Box::default()) };
-        let mut call = TypedCall {
+        let Self { target, message, decode, keep_open, counted_as, .. } = self;
+        let call = TypedCall {
             message: Typed::<A>::new(message),
             decode,
             pending: None,
+            adapter: None,
             reply: None,
-            watch,
+            watch: if target.has_deadline() { None } else { Some(Box::default()) },
             detached,
             keep_open,
         };
-        within_stop(follow(&target, &mut call, timeout, counted_as)).await?;
-        call.reply.ok_or(RefError::Call(CallError::NoProc))
+        Prepared { call, following: Following::new(target, timeout, counted_as) }
     }
 }
 
+/// A call that is ready to be sent.
+struct Prepared<A: Actor, R> {
+    call: TypedCall<A, R>,
+    following: Following,
+}
+
+impl<A: Actor, R: Send + 'static> Prepared<A, R> {
+    /// Performs the call, wherever its instance is.
+    #[expect(clippy::manual_async_fn, reason = "arguments of an async fn are stored twice")]
+    fn run(mut self) -> impl Future<Output = Result<R, RefError>> + Send {
+        async move {
+            let Self { call, following } = &mut self;
+
+            // A detour either answers the call, or leaves the message for the usual path.
+            if const { A::TYPE_FLAGS.is_durable }
+                && let Some(detour) = following.target.detour()
+            {
+                let mut lent = Some(Box::new(call.message.take()) as Box<dyn Any + Send>);
+                if let Some(reply) = within_stop(detour.call(&mut lent, following.timeout)).await? {
+                    let Ok(reply) = reply.downcast::<R>() else {
+                        unreachable!("a method has one type of reply")
+                    };
+                    return Ok(*reply);
+                }
+
+                let Some(Ok(returned)) = lent.map(|message| message.downcast::<A::Message>())
+                else {
+                    unreachable!("the detour has declined the message")
+                };
+                call.message = Typed::new(*returned);
+            }
+
+            if A::PROXY_FOR.is_some() && following.target.detour().is_some() {
+                return Err(RefError::BadAddress(NO_DETOUR.to_owned()));
+            }
+
+            within_stop(following.follow(call)).await?;
+            self.take_reply()
+        }
+    }
+
+    fn take_reply(&mut self) -> Result<R, RefError> {
+        self.call.reply.take().ok_or(RefError::Call(CallError::NoProc))
+    }
+}
+
+/// The future of a [`RefCall`]. It sends the call at its first poll.
+#[must_use = "a call does nothing until it is awaited"]
+pub struct RefCalling<A: Actor, R> {
+    /// The call, until it turns out to need more than a running local instance.
+    direct: Option<Prepared<A, R>>,
+    followed: Option<Answering<R>>,
+}
+
+impl<A: Actor, R: Send + 'static> Future for RefCalling<A, R> {
+    type Output = Result<R, RefError>;
+
+    fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some(direct) = &mut self.direct {
+            if let Some(answer) = ready!(direct.following.poll_direct(&mut direct.call, task)) {
+                let reply = answer.and_then(|()| direct.take_reply());
+                self.direct = None;
+                return Poll::Ready(reply);
+            }
+            self.follow();
+        }
+
+        let Some(followed) = &mut self.followed else { panic!("a call was polled after its end") };
+        followed.as_mut().poll(task)
+    }
+}
+
+impl<A: Actor, R: Send + 'static> RefCalling<A, R> {
+    /// Not inlined, so that the large future stays out of the stack frame of a direct call.
+    #[inline(never)]
+    fn follow(&mut self) {
+        self.followed = self.direct.take().map(|call| Box::pin(call.run()) as _);
+    }
+}
+
+impl<A: Actor, R> Unpin for RefCalling<A, R> {}
+
 impl<A: Actor, R: Send + 'static> IntoFuture for RefCall<A, R> {
     type Output = Result<R, RefError>;
-    type IntoFuture = BoxFuture<'static, Self::Output>;
+    type IntoFuture = RefCalling<A, R>;
 
-    fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.run(None))
+    #[inline]
+    fn into_future(self) -> RefCalling<A, R> {
+        RefCalling { direct: Some(self.prepare(None)), followed: None }
+    }
+}
+
+impl<A: Actor, R> fmt::Debug for RefCalling<A, R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RefCalling")
     }
 }
 

@@ -19,6 +19,7 @@ thread_local! {
 }
 
 /// Returns the serial of the actor whose code this thread is running, if any.
+#[inline]
 pub(crate) fn current_actor() -> Option<u64> {
     match ACTOR.get() {
         0 => None,
@@ -33,6 +34,7 @@ struct Entered {
     _acting: ActingFor,
 }
 
+#[inline]
 fn enter(serial: u64) -> Entered {
     Entered { previous: ACTOR.replace(serial), _acting: act_for(serial) }
 }
@@ -52,25 +54,6 @@ impl Drop for ActingFor {
     #[inline]
     fn drop(&mut self) {
         PRINCIPAL.set(self.previous);
-    }
-}
-
-pin_project! {
-    /// Polls a future under [`act_for`].
-    pub(crate) struct ForActor<F> {
-        pub(crate) serial: u64,
-        #[pin]
-        pub(crate) future: F,
-    }
-}
-
-impl<F: Future> Future for ForActor<F> {
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
-        let this = self.project();
-        let _acting = act_for(*this.serial);
-        this.future.poll(cx)
     }
 }
 

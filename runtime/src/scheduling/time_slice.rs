@@ -21,7 +21,7 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -86,13 +86,24 @@ pub(crate) fn begin_poll(has_stepped_aside: &mut bool, task: &mut Context<'_>) -
 #[cold]
 #[inline(never)]
 fn begin_timed_poll(has_stepped_aside: &mut bool, task: &mut Context<'_>) -> Poll<()> {
-    let slice = THREAD.get();
-    let next_slice = ThreadSlice { spent: Duration::ZERO, ..slice };
-    UNTIL_TIMED.set(if slice.timed_polls_left > 0 { 1 } else { POLLS_PER_SAMPLE });
+    UNTIL_TIMED.set(if THREAD.get().timed_polls_left > 0 { 1 } else { POLLS_PER_SAMPLE });
+    ready!(poll_thread_slice(has_stepped_aside, task));
+    BEGAN.set(Some(Instant::now()));
+    Poll::Ready(())
+}
 
+#[inline]
+pub(crate) fn is_thread_slice_over() -> bool {
+    THREAD.get().spent >= THREAD_SLICE
+}
+
+/// Makes a task step aside if its thread's slice is over. If the task returns from that, the next slice begins.
+#[inline]
+pub(crate) fn poll_thread_slice(has_stepped_aside: &mut bool, task: &mut Context<'_>) -> Poll<()> {
+    let next_slice = ThreadSlice { spent: Duration::ZERO, ..THREAD.get() };
     if std::mem::take(has_stepped_aside) {
         THREAD.set(next_slice);
-    } else if slice.spent >= THREAD_SLICE {
+    } else if is_thread_slice_over() {
         *has_stepped_aside = true;
         if !has_idle_worker() {
             return pin!(tokio::task::yield_now()).poll(task);
@@ -102,8 +113,6 @@ fn begin_timed_poll(has_stepped_aside: &mut bool, task: &mut Context<'_>) -> Pol
         task.waker().wake_by_ref();
         return Poll::Pending;
     }
-
-    BEGAN.set(Some(Instant::now()));
     Poll::Ready(())
 }
 

@@ -72,6 +72,7 @@ mod start_cycles;
 mod states;
 mod stored_refs;
 mod streams;
+mod task_reuse;
 mod tasks;
 mod then;
 mod thread_turns;

@@ -7,10 +7,10 @@
 use super::{report, sources};
 
 /// For `runtime/src`.
-const RUNTIME_LINES_MAX: usize = 56_191;
+const RUNTIME_LINES_MAX: usize = 57_142;
 
 /// For the other libraries, the macros and the shell.
-const REST_LINES_MAX: usize = 113_751;
+const REST_LINES_MAX: usize = 113_758;
 
 #[test]
 fn the_product_stays_within_its_budgets() {

@@ -236,7 +236,7 @@ impl Common {
             Err(info) => info,
         };
         #[cfg(feature = "streams")]
-        let info = match tasks.unwrap_item(&self.node, info, cell.mailbox().handled()) {
+        let info = match tasks.unwrap_item(&self.node, info, cell.mailbox()) {
             Ok(event) => {
                 if event.as_ref().is_some_and(Info::is::<crate::TaskDone<()>>) {
                     self.queue_drain_check(cell);

@@ -4,15 +4,14 @@ pub(super) mod finishing;
 
 use std::any::Any;
 use std::fmt;
-use std::pin::pin;
 use std::sync::Arc;
 
 use super::Cx;
 use crate::actor::cell::{ActorRecord, AnyCell};
 use crate::actor::events::Info;
-use crate::actor::tasks::TaskRef;
 use crate::actor::tasks::continuations::Order;
 use crate::actor::tasks::continuations::look_ahead::Scanner;
+use crate::actor::tasks::{Kind, TaskRef};
 use crate::actor::{Actor, Result};
 use crate::diagnostics::trace::CapturedTrace;
 use crate::drain::PendingReplies;
@@ -114,40 +113,31 @@ impl<A: Actor> Cx<A> {
             self.common.note_new_continuation(&*self.cell);
         }
 
-        let owner: Arc<dyn AnyCell> = self.cell();
-        let token = WorkToken::current(owner.core().pid().home());
+        let token = WorkToken::current(self.cell.core().pid().home());
         let shared = self.common.share_continuations(Scanner::of::<A>());
-        let common = &self.common;
-        let tasks = &common.started().tasks;
-        let task = TaskRef::new(&common.node);
+        let work =
+            shared.until_expired(WorkToken::scope(token.clone(), run_for(self.cell(), work)));
 
-        let record: Arc<dyn ActorRecord> = self.cell();
-        let running = async move {
-            // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
-            let output = {
-                let work = pin!(WorkToken::scope(token.clone(), run_for(Arc::clone(&owner), work)));
-                shared.until_expired(work).await
+        // The closure outlives a panic, so that a `Reply` in it is not dropped long before the actor exits.
+        let report =
+            move |owner: &Arc<dyn ActorRecord>, task, result: Result<Option<Result<T>>>| {
+                if let Some(output) = result.transpose() {
+                    let continuation = Continuation {
+                        resume: erase(resume, output.flatten()),
+                        owner: Arc::clone(owner) as _,
+                        trace: CapturedTrace::current(),
+                        token,
+                        _pending: pending,
+                        _busy: busy,
+                    };
+                    shared.push(order, task, continuation, owner.mailbox());
+                } else {
+                    drop(pending);
+                }
+                shared.progressed.notify_one();
             };
-
-            if let Some(output) = output {
-                let continuation = Continuation {
-                    resume: erase(resume, output),
-                    owner,
-                    trace: CapturedTrace::current(),
-                    token,
-                    _pending: pending,
-                    _busy: busy,
-                };
-                shared.push(order, task, continuation, record.mailbox());
-            } else {
-                drop(pending);
-            }
-            shared.progressed.notify_one();
-        };
-        // The task has no result, because a panic of the future goes to the closure.
-        tasks.start_as(task, &common.node, self.cell(), running, |_, _, _| {});
-        tasks.mark_continuation(task);
-        task
+        let tasks = &self.common.started().tasks;
+        tasks.start_as(Kind::Continuation, &self.common.node, self.cell(), work, report)
     }
 }
 

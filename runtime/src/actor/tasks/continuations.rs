@@ -11,16 +11,17 @@ pub(crate) mod look_ahead;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use look_ahead::Scanner;
 use parking_lot::Mutex;
+use pin_project_lite::pin_project;
 use tokio::sync::Notify;
 
-use super::TaskRef;
+use super::{TaskRef, Tasks};
 use crate::actor::context::Continuation;
 use crate::actor::events::Info;
 use crate::mailbox::AnyMailbox;
@@ -50,7 +51,6 @@ pub(crate) struct Continuations {
     /// Wakes a stopping actor when a future has finished, or has been given up.
     pub(crate) progressed: Notify,
     is_expired: AtomicBool,
-    expired: Notify,
     /// Whether the actor has called `Cx::stop`, which does not wait for them.
     pub(crate) are_abandoned: AtomicBool,
 }
@@ -90,7 +90,6 @@ impl Continuations {
             scanner,
             progressed: Notify::new(),
             is_expired: AtomicBool::new(false),
-            expired: Notify::new(),
             are_abandoned: AtomicBool::new(false),
         }
     }
@@ -139,35 +138,48 @@ impl Continuations {
     }
 
     /// Gives each running future its last poll. No further future begins.
-    pub(crate) fn expire(&self) {
-        self.is_expired.store(true, Ordering::SeqCst);
-        self.expired.notify_waiters();
+    pub(crate) fn expire(&self, tasks: &Tasks) {
+        if !self.is_expired.swap(true, Ordering::SeqCst) {
+            tasks.wake_continuations();
+        }
     }
 
     /// Runs a future, and returns `None` if it is still pending after its last poll. The future must not panic.
-    pub(crate) async fn until_expired<T>(
-        &self,
-        mut work: Pin<&mut (dyn Future<Output = T> + Send)>,
-    ) -> Option<T> {
-        let mut expired = pin!(self.expired.notified());
-        if self.is_expired.load(Ordering::SeqCst) {
-            return None;
+    pub(crate) fn until_expired<F>(self: &Arc<Self>, work: F) -> UntilExpired<F> {
+        UntilExpired { work, shared: Arc::clone(self), has_begun: false }
+    }
+}
+
+pin_project! {
+    /// See [`Continuations::until_expired`].
+    pub(crate) struct UntilExpired<F> {
+        #[pin]
+        work: F,
+        shared: Arc<Continuations>,
+        has_begun: bool,
+    }
+}
+
+impl<F: Future> Future for UntilExpired<F> {
+    type Output = Option<F::Output>;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        if !this.shared.is_expired.load(Ordering::SeqCst) {
+            *this.has_begun = true;
+            return this.work.poll(task).map(Some);
+        }
+        if !*this.has_begun {
+            return Poll::Ready(None);
         }
 
-        poll_fn(|task| {
-            if expired.as_mut().poll(task).is_pending() {
-                return work.as_mut().poll(task).map(Some);
-            }
-
-            IS_LAST_POLL.set(true);
-            let polled = work.as_mut().poll(task);
-            IS_LAST_POLL.set(false);
-            match polled {
-                Poll::Ready(output) => Poll::Ready(Some(output)),
-                Poll::Pending => Poll::Ready(None),
-            }
-        })
-        .await
+        IS_LAST_POLL.set(true);
+        let polled = this.work.poll(task);
+        IS_LAST_POLL.set(false);
+        match polled {
+            Poll::Ready(output) => Poll::Ready(Some(output)),
+            Poll::Pending => Poll::Ready(None),
+        }
     }
 }
 

@@ -23,6 +23,7 @@ use super::{StreamMarker, TaskDone, TaskRef, Tasks};
 use crate::actor::cell::AnyCell;
 use crate::actor::events::Info;
 use crate::drain::work_tracking::Incoming;
+use crate::mailbox::AnyMailbox;
 use crate::node::Node;
 use crate::ordered::OrdMap;
 use crate::panics::catch_panic;
@@ -44,7 +45,9 @@ type PollItem = dyn FnMut(&mut Context<'_>) -> Poll<Option<Info>> + Send;
 
 struct Attached {
     poll_item: Box<PollItem>,
-    waker: Arc<MailboxWaker>,
+    markers: Arc<MailboxWaker>,
+    /// `markers` as a waker.
+    waker: Waker,
     /// The number of messages that the actor had handled when it queued the latest batch.
     handled: u64,
     /// When the actor reached the first marker of the batch that it is working on.
@@ -62,14 +65,14 @@ struct MailboxWaker {
 
 impl Attached {
     fn may_have_work(&self) -> bool {
-        self.waker.is_queued.load(Ordering::Acquire)
+        self.markers.is_queued.load(Ordering::Acquire)
     }
 
     /// Tells a stop what the item that the stream has just yielded means for it.
     fn note_item(&mut self) {
         self.ready_count += 1;
         if self.ready_count == BACKLOG_LEN_MIN {
-            self.waker.report_backlog();
+            self.markers.report_backlog();
         }
     }
 }
@@ -121,37 +124,40 @@ impl Streams {
     }
 
     /// Polls a stream once, and returns its item or the event for its end.
-    fn poll(&mut self, node: &Node, marker: &StreamMarker, handled: u64) -> Option<Info> {
-        let StreamMarker { task, is_last } = *marker;
+    fn poll(&mut self, node: &Node, marker: Info, mailbox: &AnyMailbox) -> Option<Info> {
+        let StreamMarker { task, is_last } = *marker.get()?;
         let streams = self.0.get_mut();
         let stream = streams.get_mut(&task)?;
         if is_last {
             // Cleared before the poll, so that a wake-up during the poll queues a new marker.
-            stream.waker.is_queued.swap(false, Ordering::AcqRel);
+            stream.markers.is_queued.swap(false, Ordering::AcqRel);
             stream.batch_began = None;
         } else if stream.batch_began.get_or_insert_with(Instant::now).elapsed() >= BATCH_TIME_MAX {
             return None;
         }
 
-        let waker = Waker::from(Arc::clone(&stream.waker));
-        let result = match catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&waker))) {
+        let polled = catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&stream.waker)));
+        let result = match polled {
             Ok(Poll::Pending) => {
                 if tokio::task::coop::has_budget_remaining() {
                     stream.ready_count = 0;
                 } else {
                     // tokio delays this wake-up, and meanwhile a drain would take the stream for idle.
-                    waker.wake();
+                    stream.waker.wake_by_ref();
                 }
                 return None;
             }
             Ok(Poll::Ready(Some(item))) => {
                 stream.note_item();
                 if is_last {
+                    let handled = mailbox.handled();
                     let messages = handled - std::mem::replace(&mut stream.handled, handled);
                     for _ in 1..messages.min(BATCH_LEN_MAX) {
-                        stream.waker.push_marker(false);
+                        stream.markers.push_marker(false);
                     }
-                    waker.wake();
+                    if !stream.markers.is_queued.swap(true, Ordering::AcqRel) {
+                        mailbox.push_info(marker);
+                    }
                 }
                 return Some(item);
             }
@@ -160,7 +166,7 @@ impl Streams {
         };
 
         if let Err(reason) = &result
-            && let Some(cell) = stream.waker.cell.upgrade()
+            && let Some(cell) = stream.markers.cell.upgrade()
         {
             node.platform().note_exit(cell.core().type_name(), reason);
         }
@@ -185,10 +191,12 @@ impl Tasks {
         });
 
         let cell = Arc::downgrade(cell);
-        let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
+        let markers = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
+        let waker = Waker::from(Arc::clone(&markers));
         let stream = Attached {
             poll_item,
-            waker: Arc::clone(&waker),
+            markers,
+            waker: waker.clone(),
             handled: 0,
             batch_began: None,
             ready_count: 0,
@@ -199,15 +207,15 @@ impl Tasks {
     }
 
     /// Turns a stream's marker into the stream's next event, if it has one. Any other event is returned as the error.
-    ///
-    /// `handled` is the number of messages that the actor has handled.
     pub(crate) fn unwrap_item(
         &mut self,
         node: &Node,
         info: Info,
-        handled: u64,
+        mailbox: &AnyMailbox,
     ) -> Result<Option<Info>, Info> {
-        let marker = info.downcast::<StreamMarker>()?;
-        Ok(self.0.get_mut().and_then(|set| set.streams.poll(node, &marker, handled)))
+        if !info.is::<StreamMarker>() {
+            return Err(info);
+        }
+        Ok(self.0.get_mut().and_then(|set| set.streams.poll(node, info, mailbox)))
     }
 }

@@ -31,7 +31,7 @@ fn sender_that_waits_for_room_learns_that_the_actor_is_killed() {
     for (makes_room, is_possible) in [(false, [true, false]), (true, [true, true])] {
         let outcomes = Arc::new([const { AtomicUsize::new(0) }; 2]);
         let counted = Arc::clone(&outcomes);
-        bounded().check(move || {
+        bounded_model().check(move || {
             let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
             let message = Arc::new(());
             mailbox.push(Arc::default(), None).expect("the mailbox should have room");

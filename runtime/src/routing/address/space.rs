@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 
-use super::Address;
 use super::context::Context;
+use super::{Address, Shared};
 use crate::diagnostics::timings::TypeTimings;
 use crate::identity::NodeInstance;
 use crate::locator::Namespace;
@@ -93,14 +93,14 @@ impl AddressSpace {
     /// Returns the address of a key or name.
     #[must_use]
     pub fn address(&self, key: &str) -> Address {
-        Address { space: self.clone(), key: key.into(), router: OnceLock::new() }
+        Address(Arc::new(Shared { space: self.clone(), key: key.into(), router: OnceLock::new() }))
     }
 
     /// Returns an address with a router of its own, which is dropped with the last clone of the address.
     pub(in crate::routing) fn unshared_address(self, key: &str, mode: Mode) -> Address {
         let key: Arc<str> = key.into();
         let router = Router::new(Arc::clone(&self.0.routers.context), Arc::clone(&key), mode);
-        Address { space: self, key, router: Arc::new(router).into() }
+        Address(Arc::new(Shared { space: self, key, router: Arc::new(router).into() }))
     }
 
     /// Returns a handle of the same routers that has a reference count of its own.

@@ -8,7 +8,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::erased::AnyCall;
 use crate::call::no_deadline::NO_DEADLINE;
-use crate::call::reply::ReturnSlot;
 use crate::call::tracking::CallRole;
 use crate::error::CallError;
 use crate::error::reference::RefError;
@@ -25,12 +24,8 @@ pub(super) async fn attempt(
     timeout: Duration,
     hold: Option<Hold>,
 ) -> Option<Result<(), CallError>> {
-    let slot = match to {
-        Instance::Local(cell) => {
-            let slot = ReturnSlot::new(to.pid().serial());
-            call.send_local(Arc::clone(cell), slot.clone(), timeout);
-            Some(slot)
-        }
+    match to {
+        Instance::Local(cell) => call.send_local(Arc::clone(cell), timeout),
         // The session could close before the answer, and the caller would not know that nobody has handled the call.
         Instance::Remote(pid) if pid.home().has_said_farewell() => return None,
         Instance::Remote(pid) => {
@@ -40,12 +35,12 @@ pub(super) async fn attempt(
                 sent = Box::pin(send_when_resumed(pid, call, timeout, role)).await;
             }
             match sent {
-                Ok(()) => None,
+                Ok(()) => {}
                 Err(CallError::NoProc | CallError::NoConnection(_)) => return None,
                 Err(error) => return Some(Err(error)),
             }
         }
-    };
+    }
 
     // The call has left, so the messages that are queued behind it may follow.
     drop(hold);
@@ -58,17 +53,7 @@ pub(super) async fn attempt(
     {
         return None;
     }
-    if answer != Err(CallError::NoProc) {
-        return Some(answer);
-    }
-
-    // A remote call still has its message. A local one can be repeated only if the actor has given the message back.
-    let slot = slot?;
-    let Some(mut message) = slot.take() else { return Some(answer) };
-    let Instance::Local(cell) = to else { unreachable!("only a local call has a slot") };
-    let adapter = cell.actor_type().adapter_for(call.message().actor_type());
-    call.put_back(&mut *message, adapter);
-    None
+    if answer == Err(CallError::NoProc) && call.take_back() { None } else { Some(answer) }
 }
 
 fn must_wait_for_room(sent: &Result<(), CallError>, call: &dyn AnyCall) -> bool {
@@ -111,9 +96,7 @@ pub(super) async fn send_once(
     to.check_type(call.message()).map_err(RefError::Mismatch)?;
 
     match to {
-        Instance::Local(cell) => {
-            call.send_local(Arc::clone(cell), ReturnSlot::new(to.pid().serial()), timeout);
-        }
+        Instance::Local(cell) => call.send_local(Arc::clone(cell), timeout),
         Instance::Remote(pid) => {
             let mut sent = call.send_remote(pid, timeout, CallRole::Attempt);
             if must_wait_for_room(&sent, call) {

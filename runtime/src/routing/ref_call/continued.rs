@@ -5,7 +5,7 @@
 use std::future::pending;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
@@ -22,17 +22,20 @@ use crate::pid::AnyPid;
 use crate::proto::retry::{POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::scheduling::BoxFuture;
 
+/// Ends a call that a continuation awaits for longer than [`wait_max`].
+pub(super) struct StopLimit(Option<BoxFuture<'static, ()>>);
+
 pin_project! {
-    /// A call that fails with `Timeout` if a continuation awaits it for longer than [`wait_max`].
+    /// A call with a [`StopLimit`].
     pub(super) struct WithinStop<F> {
         #[pin]
         call: F,
-        limit: Option<BoxFuture<'static, ()>>,
+        limit: StopLimit,
     }
 }
 
 pub(super) fn within_stop<F>(call: F) -> WithinStop<F> {
-    WithinStop { call, limit: None }
+    WithinStop { call, limit: StopLimit::UNSET }
 }
 
 impl<T, F: Future<Output = Result<T, RefError>>> Future for WithinStop<F> {
@@ -40,20 +43,25 @@ impl<T, F: Future<Output = Result<T, RefError>>> Future for WithinStop<F> {
 
     fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let answer = this.call.poll(task);
-        if answer.is_pending() && is_out_of_time(this.limit, task) {
-            return Poll::Ready(Err(CallError::Timeout.into()));
+        match this.call.poll(task) {
+            Poll::Pending => this.limit.poll(task).map(Err),
+            answer @ Poll::Ready(_) => answer,
         }
-        answer
     }
 }
 
-fn is_out_of_time(limit: &mut Option<BoxFuture<'static, ()>>, task: &mut Context<'_>) -> bool {
-    let Some(actor) = Continuation::waiting_actor() else { return false };
-    if must_time_out(limit.is_some()) {
-        return true;
+impl StopLimit {
+    pub(super) const UNSET: Self = Self(None);
+
+    /// Called when the call is pending. Returns its error if it is out of time.
+    pub(super) fn poll(&mut self, task: &mut Context<'_>) -> Poll<RefError> {
+        let Some(actor) = Continuation::waiting_actor() else { return Poll::Pending };
+        if !must_time_out(self.0.is_some()) {
+            let limit = self.0.get_or_insert_with(|| Box::pin(until_out_of_time(actor)));
+            ready!(limit.as_mut().poll(task));
+        }
+        Poll::Ready(CallError::Timeout.into())
     }
-    limit.get_or_insert_with(|| Box::pin(until_out_of_time(actor))).as_mut().poll(task).is_ready()
 }
 
 async fn until_out_of_time(actor: Arc<dyn AnyCell>) {

@@ -13,7 +13,7 @@ use crate::actor::Actor;
 use crate::actor::cell::{ActorCell, ActorRecord};
 use crate::call::no_deadline::DropWatch;
 use crate::call::open_calls::OpenCall;
-use crate::call::reply::{Reply, ReturnSlot};
+use crate::call::reply::Reply;
 use crate::call::tracking::{CallRole, may_answer_later};
 use crate::call::{DecodeReply, PendingCall};
 use crate::error::CallError;
@@ -45,12 +45,13 @@ pub(super) trait AnyCall: Send {
     /// Sends the call through the host of its key. Returns whether the request was sent.
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool;
 
-    /// Moves the message into the mailbox. It comes back through the slot if the actor does not handle it.
-    /// If the actor has a wrong type, nothing is sent, and the answer is `NoProc`.
-    fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration);
+    /// Moves the message into the mailbox. It comes back with the answer `NoProc` if the actor does not handle it.
+    /// If the actor has a wrong type, nothing is sent, and the answer is a final `NoProc`.
+    fn send_local(&mut self, to: Arc<dyn ActorRecord>, timeout: Duration);
 
-    /// Takes back the message that a local actor has not handled. `adapter` is set if it was wrapped for that actor.
-    fn put_back(&mut self, message: &mut dyn Any, adapter: Option<&dyn Adapter>);
+    /// After `NoProc`, returns whether the call can be sent again. A remote attempt leaves the message here, and a local actor
+    /// may give it back.
+    fn take_back(&mut self) -> bool;
 
     /// Sends an encoded copy of the message. If this fails, nothing was sent.
     fn send_remote(
@@ -67,8 +68,10 @@ pub(super) trait AnyCall: Send {
 pub(super) struct TypedCall<A: Actor, R> {
     pub(super) message: Typed<A>,
     pub(super) decode: DecodeReply<R>,
-    /// The latest attempt, until it is answered.
+    /// The latest attempt.
     pub(super) pending: Option<PendingCall<R>>,
+    /// Set if the message was wrapped for a local implementer of its interface.
+    pub(super) adapter: Option<&'static dyn Adapter>,
     pub(super) reply: Option<R>,
     /// Only a call through a [`Ref::without_deadline`](crate::Ref::without_deadline) has one.
     pub(super) watch: Option<Box<DropWatch>>,
@@ -110,12 +113,15 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         self.pending.is_some()
     }
 
-    fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration) {
-        let (reply, answer) = Reply::<R>::pair();
+    fn send_local(&mut self, to: Arc<dyn ActorRecord>, timeout: Duration) {
+        let (reply, answer) = Reply::<R>::returnable_pair(to.core().pid().serial());
         if let Some(field) = self.message.reply()
             && let Some(field) = (field as &mut dyn Any).downcast_mut()
         {
-            *field = reply.returnable(slot);
+            *field = reply;
+        }
+        if const { A::PROXY_FOR.is_some() } {
+            self.adapter = to.actor_type().adapter_for(ActorType::of::<A>());
         }
 
         if self.outlasts_overload() && to.actor_type().accepts(ActorType::of::<A>()) {
@@ -128,7 +134,7 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
             }
             self.pending = Some(PendingCall::local_exempt(to, &mut self.message, answer, timeout));
         } else if const { A::PROXY_FOR.is_some() }
-            && let Some(adapter) = to.actor_type().adapter_for(ActorType::of::<A>())
+            && let Some(adapter) = self.adapter
         {
             let caller = self.detached.as_mut().map(|detached| &mut detached.caller);
             self.pending =
@@ -137,14 +143,20 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
             let caller = self.detached.as_mut().map(|detached| &mut detached.caller);
             self.pending =
                 Some(PendingCall::local(cell, self.message.take(), answer, timeout, caller));
+        } else {
+            self.pending = None;
         }
     }
 
-    fn put_back(&mut self, message: &mut dyn Any, adapter: Option<&dyn Adapter>) {
-        match adapter {
-            Some(adapter) => adapter.restore(message, &mut self.message),
-            None => self.message = Typed::new(Typed::<A>::take_from(message)),
+    fn take_back(&mut self) -> bool {
+        let Some(mut pending) = self.pending.take() else { return false };
+        if let Some(mut returned) = pending.take_returned() {
+            match self.adapter {
+                Some(adapter) => adapter.restore(&mut *returned, &mut self.message),
+                None => self.message = Typed::new(Typed::<A>::take_from(&mut *returned)),
+            }
         }
+        self.message.is_present()
     }
 
     fn send_remote(
@@ -181,7 +193,6 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
             None => ready!(Pin::new(pending).poll(task)),
             Some(watch) => ready!(pending.poll_without_deadline(watch, task)),
         };
-        self.pending = None;
         self.reply = Some(answer?);
         Poll::Ready(Ok(()))
     }

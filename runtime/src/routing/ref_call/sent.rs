@@ -108,7 +108,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
 
         let detached = Detached { sent: note(&router), is_given_up, caller: None };
         let mut rest: Answering<R> =
-            Box::pin(CapturedTrace::carry(self.run(Some(Box::new(detached)))));
+            Box::pin(CapturedTrace::carry(self.prepare(Some(Box::new(detached))).run()));
         match poll_once(&router.context.node, &mut rest) {
             Poll::Ready(answer) => Begun::Ended(answer),
             Poll::Pending => Begun::Running { router, rest },

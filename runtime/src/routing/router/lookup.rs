@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::instance::{Binding, Instance};
 use super::{Mode, Router};
 use crate::actor::awaiting::Callee;
+use crate::actor::cell::ActorRecord;
 use crate::error::reference::RefError;
 use crate::locator::relay::{HostRequest, RelayedCall};
 use crate::locator::{Need, Retry};
@@ -41,6 +42,15 @@ enum Purpose {
 }
 
 impl Router {
+    /// The current instance, if it has started on this node, and a caller may send to it at once.
+    pub(in crate::routing) fn running_here(&self) -> Option<Arc<dyn ActorRecord>> {
+        self.forbid_retry_of_previous_call();
+        let route = self.lock_and_rebind();
+        let bound = route.binding_unless_queueing()?;
+        let Instance::Local(cell) = &bound.instance else { return None };
+        (cell.core().has_started() && bound.meets(Need::Mailbox)).then(|| Arc::clone(cell))
+    }
+
     /// The pid to which a caller may send at once, if there is one.
     pub(in crate::routing) fn pid_now(&self, need: Need) -> Option<Instance> {
         self.forbid_retry_of_previous_call();

@@ -10,9 +10,10 @@ use super::{Doomed, DoomedMethods as _};
 use crate::fixture::{Counter, CounterMethods as _, eventually, node};
 use crate::puppet::{both, watchers};
 
+/// Leaves out mapped files. The first run of a function can map megabytes of the executable, depending on the page cache.
 fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
     1024 * line.trim().trim_end_matches("kB").trim().parse::<u64>().unwrap()
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn finish_continuations<'a>(
             let is_out_of_time = time_left.is_zero();
             let mut pause = RECHECK_INTERVAL;
             if is_out_of_time {
-                shared.expire();
+                shared.expire(&common.started().tasks);
             } else {
                 pause = pause.min(time_left);
             }

@@ -1,17 +1,17 @@
-//! The locks and atomics of the mailbox: those of parking_lot and std, or loom's versions of them when all
-//! interleavings are tried (`--cfg starlings_loom`).
+//! The locks and atomics of the mailbox, the task pool and the reply slot: those of parking_lot and std, or loom's versions of
+//! them when all interleavings are tried (`--cfg starlings_loom`).
 
 #[cfg(not(starlings_loom))]
-pub(super) use std::hint::spin_loop;
+pub(crate) use std::hint::spin_loop;
 #[cfg(not(starlings_loom))]
-pub(super) use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+pub(crate) use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 #[cfg(starlings_loom)]
-pub(super) use loom::hint::spin_loop;
+pub(crate) use loom::hint::spin_loop;
 #[cfg(starlings_loom)]
-pub(super) use loom::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+pub(crate) use loom::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 #[cfg(not(starlings_loom))]
-pub(super) use parking_lot::{Mutex, MutexGuard};
+pub(crate) use parking_lot::{Mutex, MutexGuard};
 
 /// loom's mutex with the interface of parking_lot's.
 ///
@@ -20,15 +20,15 @@ pub(super) use parking_lot::{Mutex, MutexGuard};
 /// `try_lock` reads that flag, possibly seeing a stale value. The `try_lock` of any other mutex waits for the lock,
 /// because flags multiply the number of interleavings.
 #[cfg(starlings_loom)]
-pub(super) struct Mutex<T: ?Sized> {
-    pub(super) try_lock_can_fail: bool,
+pub(crate) struct Mutex<T: ?Sized> {
+    pub(crate) try_lock_can_fail: bool,
     is_held: AtomicBool,
     inner: loom::sync::Mutex<T>,
 }
 
 #[cfg(starlings_loom)]
 impl<T> Mutex<T> {
-    pub(super) fn new(value: T) -> Self {
+    pub(crate) fn new(value: T) -> Self {
         let is_held = AtomicBool::new(false);
         let inner = loom::sync::Mutex::new(value);
         Self { try_lock_can_fail: false, is_held, inner }
@@ -37,7 +37,7 @@ impl<T> Mutex<T> {
 
 #[cfg(starlings_loom)]
 impl<T: ?Sized> Mutex<T> {
-    pub(super) fn lock(&self) -> MutexGuard<'_, T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         let guard = self.inner.lock().expect("no thread of a loom test panics with the lock held");
         let held_flag = self.try_lock_can_fail.then_some(&self.is_held);
         if let Some(held_flag) = held_flag {
@@ -48,14 +48,14 @@ impl<T: ?Sized> Mutex<T> {
 
     /// Returns `None` if the flag says that the lock is held. Otherwise takes the lock, and waits if another thread has
     /// taken it in the meantime.
-    pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
         let is_held = self.try_lock_can_fail && self.is_held.load(Ordering::Relaxed);
         (!is_held).then(|| self.lock())
     }
 }
 
 #[cfg(starlings_loom)]
-pub(super) struct MutexGuard<'a, T: ?Sized> {
+pub(crate) struct MutexGuard<'a, T: ?Sized> {
     held_flag: Option<&'a AtomicBool>,
     guard: loom::sync::MutexGuard<'a, T>,
 }
@@ -83,4 +83,13 @@ impl<T: ?Sized> std::ops::DerefMut for MutexGuard<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.guard
     }
+}
+
+/// Limits the search to interleavings with at most three preemptions, which takes seconds. Use it for models that are too
+/// large to explore in full.
+#[cfg(all(test, starlings_loom))]
+pub(crate) fn bounded_model() -> loom::model::Builder {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound = Some(3);
+    model
 }
