@@ -7,6 +7,7 @@ use loom::thread;
 
 use super::*;
 use crate::error::CallError;
+use crate::node::timers::Deadline;
 use crate::platform::Platform;
 use crate::sync::bounded_model;
 
@@ -101,9 +102,16 @@ fn the_caller_learns_of_each_timer_that_a_sweep_has_set_for_it() {
         let sweep = thread::spawn(move || swept.len());
         let callee = thread::spawn(move || sender.send(Ok(1)));
         assert!(matches!(block_on(&mut receiver), Some(Ok(1))));
-        let is_moved = matches!(receiver.take_timeout(), Some(SlotTimeout::Moved(_)));
+        let held = receiver.take_timeout();
 
         callee.join().unwrap();
-        assert_eq!(sweep.join().unwrap(), usize::from(is_moved));
+        assert_eq!(sweep.join().unwrap(), usize::from(held.is_some()));
+
+        let mut deadline = Deadline::from_first_poll(Duration::from_secs(5));
+        if let Some(held) = held {
+            deadline.take_over(&timers, held, Waker::noop());
+        }
+        deadline.cancel(&timers);
+        assert_eq!(timers.len(), 0);
     });
 }
