@@ -140,7 +140,7 @@ impl Tasks {
         let task = TaskRef::new(node);
         let committed = effects::commit_signal(task);
         let origin = Origin { committed, ..self.add_async(task, kind, owner) };
-        node.pooled_task(Background::new(origin, work, report));
+        node.pooled_task(task.0, Background::new(origin, work, report));
         task
     }
 
@@ -162,7 +162,7 @@ impl Tasks {
                 send_result(owner, task, outcome);
             }
         };
-        node.pooled_task(Background::new(origin, spawning, report));
+        node.pooled_task(task.0, Background::new(origin, spawning, report));
         task
     }
 

@@ -276,7 +276,7 @@ impl State {
             }
         } else if let Some(sender) = current_actor() {
             self.traffic.on_local_message(sender, receiver);
-        } else if matches!(incoming, Incoming::Event(_)) && NODE_TASK.try_with(|()| ()).is_ok() {
+        } else if matches!(incoming, Incoming::Event(_)) && NODE_TASK.try_with(|_| ()).is_ok() {
             // The receiver's own task or continuation has ended.
             self.traffic.on_local_message(receiver, receiver);
         }
@@ -285,7 +285,7 @@ impl State {
     /// Returns `None` if the running code is the handler of a periodic timer, which sends no work.
     fn origin_of_sender(&self) -> Option<Origin> {
         let Some(serial) = current_actor() else {
-            return Some(NODE_TASK.try_with(|()| Origin::Inside).unwrap_or(Origin::Outside));
+            return Some(NODE_TASK.try_with(|_| Origin::Inside).unwrap_or(Origin::Outside));
         };
         let Some(sender) = self.members.get(&serial) else { return Some(Origin::Outside) };
 

@@ -102,7 +102,7 @@ impl<A: Referable> Outbox<A> {
         let mut sending = self.send(message);
         let mut at_once = unconstrained(poll_fn(|task| self.poll_sending(&mut sending, task)));
         // A drain follows what the tasks of its node send.
-        let sent = NODE_TASK.sync_scope((), || {
+        let sent = NODE_TASK.sync_scope(None, || {
             Pin::new(&mut at_once).poll(&mut Context::from_waker(Waker::noop()))
         });
 

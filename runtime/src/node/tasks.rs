@@ -9,7 +9,9 @@ use crate::scheduling::BoxFuture;
 
 tokio::task_local! {
     /// Set in the tasks of actors and routers, in those of `Node::task`, and in the program's blocking work.
-    pub(crate) static NODE_TASK: ();
+    ///
+    /// A [pooled task](Node::pooled_task) has its number here, because its tokio id is also that of earlier and later ones.
+    pub(crate) static NODE_TASK: Option<u64>;
 }
 
 /// A simulator gets a new task each time, because it schedules and counts tokio's tasks. The futures are the same.
@@ -18,14 +20,14 @@ impl Node {
     pub(super) fn spawn_in_pool(&self, type_name: &'static str, actor: BoxFuture<'static, ()>) {
         match self.platform().simulator() {
             Some(_) => self.platform().spawn_actor(type_name, actor),
-            None => self.0.task_pool.spawn_actor(actor),
+            None => self.0.task_pool.spawn_actor(type_name, actor),
         }
     }
 
-    /// Like [`Node::task`], but cheaper, for work that nobody joins or aborts.
+    /// Like [`Node::task`], but cheaper, for work that nobody joins or aborts. `number` must come from `next_ref`.
     #[track_caller]
-    pub(crate) fn pooled_task(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.spawn_boxed_work(Box::pin(NODE_TASK.scope((), work)));
+    pub(crate) fn pooled_task(&self, number: u64, work: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed_work(Box::pin(NODE_TASK.scope(Some(number), work)));
     }
 
     #[track_caller]
@@ -51,7 +53,7 @@ impl Platform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        let work = || NODE_TASK.sync_scope((), work);
+        let work = || NODE_TASK.sync_scope(None, work);
         if self.simulator().is_none() {
             return self.spawn_blocking(work);
         }

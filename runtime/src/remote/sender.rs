@@ -30,6 +30,7 @@ use foldhash::fast::FixedState;
 use tokio::task;
 
 use crate::message::erased::ActorType;
+use crate::node::tasks::NODE_TASK;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::wire::CallRef;
@@ -51,11 +52,12 @@ tokio::task_local! {
     static LENT: LaneKey;
 }
 
-/// Tags that are hashed with the id of a task, a thread or a stream. All three kinds of id start at 1, so their keys would
+/// Tags that are hashed with the id of a task, a thread or a stream. All kinds of id start at 1, so their keys would
 /// otherwise collide. The tags are numbers because hashing a string would measurably slow down small messages.
 const TASKS: u64 = 1;
 const THREADS: u64 = 2;
 const STREAMS: u64 = 3;
+const POOLED_TASKS: u64 = 4;
 
 /// This bit is set in keys that are not the serial of an actor. Serials never get this high.
 const NO_ACTOR: u64 = 1 << 63;
@@ -155,6 +157,10 @@ impl LaneKey {
         #[cfg(feature = "ractor")]
         if let Ok(lent) = LENT.try_with(|lent| *lent) {
             return lent;
+        }
+
+        if let Ok(Some(number)) = NODE_TASK.try_with(|number| *number) {
+            return Self::hashed(POOLED_TASKS, number);
         }
 
         let task = task::try_id();

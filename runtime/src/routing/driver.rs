@@ -73,7 +73,7 @@ impl Driver {
         let node = &context.node;
 
         // The scope makes a drain count the delivered casts as accepted work.
-        let mut run = pin!(NODE_TASK.scope((), self.run()));
+        let mut run = pin!(NODE_TASK.scope(None, self.run()));
         poll_fn(|cx| {
             let poll = run.as_mut().poll(cx);
             node.state_waiters().wake_after_unlock();

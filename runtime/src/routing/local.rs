@@ -88,7 +88,7 @@ impl Node {
         Ref::from_address(self.local_names(ActorType::of::<A::Actor>()).address(name))
     }
 
-    fn local_names(&self, actor: &'static ActorType) -> AddressSpace {
+    pub(super) fn local_names(&self, actor: &'static ActorType) -> AddressSpace {
         let space = Space::LocalNames(self.instance().clone());
         self.shared_space(actor, space, &mut || Some(locator(self, actor, Arc::new(LocalNames))))
     }

@@ -92,18 +92,13 @@ fn begin_timed_poll(has_stepped_aside: &mut bool, task: &mut Context<'_>) -> Pol
     Poll::Ready(())
 }
 
-#[inline]
-pub(crate) fn is_thread_slice_over() -> bool {
-    THREAD.get().spent >= THREAD_SLICE
-}
-
 /// Makes a task step aside if its thread's slice is over. If the task returns from that, the next slice begins.
 #[inline]
 pub(crate) fn poll_thread_slice(has_stepped_aside: &mut bool, task: &mut Context<'_>) -> Poll<()> {
     let next_slice = ThreadSlice { spent: Duration::ZERO, ..THREAD.get() };
     if std::mem::take(has_stepped_aside) {
         THREAD.set(next_slice);
-    } else if is_thread_slice_over() {
+    } else if THREAD.get().spent >= THREAD_SLICE {
         *has_stepped_aside = true;
         if !has_idle_worker() {
             return pin!(tokio::task::yield_now()).poll(task);

@@ -66,6 +66,12 @@ impl Restless {
         counter.waiting().add(1).await.unwrap();
     }
 
+    #[cast]
+    async fn retry_after_kill(&self, exited: Pid<Counter>, cx: &mut Cx<Self>) {
+        cx.node().kill(&cx.pid());
+        while exited.get().await.is_err() {}
+    }
+
     #[call(stream)]
     async fn send_after_kill(&self, out: &Items<u8>, cx: &mut Cx<Self>) {
         cx.node().kill(&cx.pid());
@@ -120,4 +126,18 @@ async fn a_producer_that_always_finds_room_is_killed() {
     let producer = node.spawn::<Restless>(()).await.unwrap();
     let mut items = producer.send_after_kill().await.unwrap();
     assert!(matches!(items.next().await, Some(Err(_))));
+}
+
+#[tokio::test]
+#[ignore = "real time"]
+async fn a_caller_that_retries_a_failing_call_is_killed() {
+    let node = node("a@h");
+    let exited = node.spawn::<Counter>(0).await.unwrap();
+    node.kill(&exited);
+    node.monitor(&exited).await;
+
+    let caller = node.spawn::<Restless>(()).await.unwrap();
+    let down = node.monitor(&caller);
+    caller.retry_after_kill(exited).unwrap();
+    assert_eq!(down.await.reason, ExitReason::Killed);
 }

@@ -15,7 +15,7 @@ use tokio::task::{self, coop};
 use tokio::time::sleep;
 use tracing::Span;
 
-/// More actors than have a woken task each.
+/// More actors than there are idle tasks.
 const BURST_LEN: usize = 3000;
 
 tokio::task_local! {
@@ -256,6 +256,14 @@ impl Sleeper {
     }
 
     #[call]
+    fn ask_in_task(&self, other: Ref<Self>, reply: Reply<()>, cx: &mut Cx<Self>) {
+        cx.task(async move { reply.forward(other.answer_after(Duration::ZERO)) });
+    }
+
+    #[info]
+    fn done(&self, _: TaskDone<()>) {}
+
+    #[call]
     async fn answer_after(&self, time: Duration) {
         sleep(time).await;
     }
@@ -274,5 +282,24 @@ async fn a_call_that_a_running_instance_gives_back_has_one_timeout_for_all_insta
         let began = tokio::time::Instant::now();
         assert_eq!(sleeper.answer_after(answer_time).await.is_ok(), is_in_time);
         assert!(began.elapsed() < 10 * SECOND + SECOND / 2, "{:?}", began.elapsed());
+    }
+}
+
+/// Only a later message of its own sender keeps a forwarded call from going to the next instance.
+#[tokio::test(start_paused = true)]
+async fn successive_tasks_are_separate_senders() {
+    let node = crate::fixture::node("a@h");
+    let (child, store) = spec::<Sleeper>(()).with_ref::<Sleeper>(&node);
+    Supervisor::one_for_one().child(child).start(&node).await.unwrap();
+    let front = node.spawn::<Sleeper>(()).await.unwrap();
+    store.stop_after(Duration::from_secs(1)).unwrap();
+
+    let mut calls = Vec::new();
+    for _ in 0..5 {
+        sleep(Duration::from_millis(10)).await;
+        calls.push(front.ask_in_task(store.clone()).send());
+    }
+    for call in calls {
+        assert_eq!(call.await, Ok(()));
     }
 }

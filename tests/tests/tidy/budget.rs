@@ -7,10 +7,10 @@
 use super::{report, sources};
 
 /// For `runtime/src`.
-const RUNTIME_LINES_MAX: usize = 57_142;
+const RUNTIME_LINES_MAX: usize = 57_138;
 
 /// For the other libraries, the macros and the shell.
-const REST_LINES_MAX: usize = 113_758;
+const REST_LINES_MAX: usize = 113_759;
 
 #[test]
 fn the_product_stays_within_its_budgets() {

@@ -27,7 +27,7 @@ pub(super) struct Switch {
 }
 
 impl Switch {
-    pub(super) fn cancel(&self) {
+    pub(super) fn cancel(self: &Arc<Self>) {
         self.is_cancelled.store(true, Ordering::Release);
         self.wake();
     }
@@ -36,8 +36,11 @@ impl Switch {
         self.is_cancelled.load(Ordering::Acquire)
     }
 
-    pub(super) fn wake(&self) {
-        if let Some(waker) = &*self.waker.lock() {
+    /// Does nothing once the task has ended, because its waker may be another actor's by then.
+    pub(super) fn wake(self: &Arc<Self>) {
+        if Arc::strong_count(self) > 1
+            && let Some(waker) = &*self.waker.lock()
+        {
             waker.wake_by_ref();
         }
     }

@@ -40,7 +40,7 @@ pub struct RequestEnd(Option<(Waker, Pin<Box<OwnedNotified>>)>);
 impl RequestEnd {
     /// Whether the stream must end for the reader that is polling it. If not, that reader is woken when it must.
     pub fn is_due(&mut self, node: &Node, context: &mut Context<'_>) -> bool {
-        if current_actor().is_some() || NODE_TASK.try_with(|()| ()).is_ok() {
+        if current_actor().is_some() || NODE_TASK.try_with(|_| ()).is_ok() {
             return false;
         }
         // All streams of the node share the lock of `on_end`, so only a new reader takes it.

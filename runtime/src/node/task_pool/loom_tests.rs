@@ -35,7 +35,7 @@ impl Model {
             runs.fetch_add(1, Relaxed);
             on_run(poll_fn(|task| Poll::Ready(task.waker().clone())).await);
         };
-        self.pool.push(Box::pin(actor), None);
+        self.pool.push(Box::pin(actor), "", None);
     }
 
     /// Waits for all tasks to end, and returns how many actors have run.
@@ -44,7 +44,7 @@ impl Model {
         std::iter::from_fn(next).for_each(|thread| thread.join().unwrap());
 
         let state = self.pool.state.lock();
-        assert_eq!((state.queue.len(), state.woken_len, state.idle.len()), (0, 0, 0));
+        assert_eq!((state.queue.len(), state.idle.len()), (0, 0));
         self.runs.load(Relaxed)
     }
 }
@@ -90,7 +90,7 @@ fn a_runtime_that_drops_its_tasks_drops_every_queued_actor() {
         let pool = Pool::new(drop);
         let alive = Arc::new(());
         let spawn = |pool: &Arc<Pool>, alive: Arc<()>| {
-            pool.push(Box::pin(async move { drop(alive) }), None);
+            pool.push(Box::pin(async move { drop(alive) }), "", None);
         };
 
         let (other, held) = (Arc::clone(&pool), Arc::clone(&alive));

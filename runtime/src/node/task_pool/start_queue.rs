@@ -3,9 +3,9 @@
 //! They start oldest first, except that a large tree of actors unfolds depth first. Otherwise all actors of a level would
 //! exist at once, which takes 1.5 GB for a million leaves instead of 50 MB.
 //!
-//! A *family* is an actor, those that it spawns in its first poll, those that they spawn in theirs, and so on. Every actor adds
-//! one turn to the end of the queue, but in a burst the members of a family share their turns: the youngest generation goes first,
-//! each in the order of its spawns. So no actor waits longer because of another family.
+//! A *family* is a recursion: an actor, those of its own type that it spawns in its first poll, theirs, and so on. Every actor
+//! adds one turn to the end of the queue, but in a burst the members of a family share their turns: the youngest generation goes
+//! first, each in the order of its spawns. So an actor outside of the family, such as its watchdog, waits no longer for it.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -23,6 +23,7 @@ const SHARING: RangeInclusive<u8> = 1..=64;
 /// An actor's place in its family.
 #[derive(Clone, Copy)]
 pub(super) struct Lineage {
+    type_name: &'static str,
     family: u32,
     generation: u8,
 }
@@ -66,12 +67,12 @@ impl<T> StartQueue<T> {
     }
 
     /// Queues an actor. It has a `parent` if another actor has spawned it in its first poll.
-    pub(super) fn push(&mut self, actor: T, parent: Option<Lineage>) {
-        let lineage = if let Some(parent) = parent {
+    pub(super) fn push(&mut self, actor: T, type_name: &'static str, parent: Option<Lineage>) {
+        let lineage = if let Some(parent) = parent.filter(|it| it.type_name == type_name) {
             Lineage { generation: parent.generation.saturating_add(1), ..parent }
         } else {
             self.latest_family = self.latest_family.wrapping_add(1);
-            Lineage { family: self.latest_family, generation: 0 }
+            Lineage { type_name, family: self.latest_family, generation: 0 }
         };
 
         if self.len() >= BURST_LEN && SHARING.contains(&lineage.generation) {
@@ -82,7 +83,7 @@ impl<T> StartQueue<T> {
     }
 
     fn push_sharing(&mut self, actor: T, lineage: Lineage) {
-        let Lineage { family, generation } = lineage;
+        let Lineage { family, generation, .. } = lineage;
         let all = self.sharing.entry(family).or_default();
         let index = all.partition_point(|older| older.lineage.generation < generation);
         match all.get_mut(index).filter(|found| found.lineage.generation == generation) {
@@ -144,7 +145,7 @@ mod tests {
             Actor::Ancestor(left) => vec![Actor::Ancestor(left - 1)],
         };
         for child in children {
-            queue.push(child, Some(lineage));
+            queue.push(child, "Test", Some(lineage));
         }
         Some(actor)
     }
@@ -155,14 +156,14 @@ mod tests {
 
     fn with_chains(len: usize) -> StartQueue<Actor> {
         let mut queue = StartQueue::default();
-        (0..len).for_each(|_| queue.push(Actor::Chain, None));
+        (0..len).for_each(|_| queue.push(Actor::Chain, "Test", None));
         queue
     }
 
     #[test]
     fn few_actors_of_a_large_tree_are_queued_at_once() {
         let mut queue = StartQueue::default();
-        queue.push(Actor::Tree { levels: 5 }, None);
+        queue.push(Actor::Tree { levels: 5 }, "Test", None);
 
         let (mut starts, mut len_max) = (0, 0);
         while start_next(&mut queue).is_some() {
@@ -178,17 +179,29 @@ mod tests {
     fn an_actor_waits_only_for_as_many_starts_as_there_are_endless_chains() {
         let mut queue = with_chains(2 * BURST_LEN);
         for _generation in 0..300 {
-            queue.push(Actor::Probe, None);
+            queue.push(Actor::Probe, "Test", None);
             assert_eq!(starts_before_probe(&mut queue), 2 * BURST_LEN);
         }
     }
 
     #[test]
+    fn a_child_of_another_type_does_not_wait_for_the_descendants_of_its_siblings() {
+        let mut queue = StartQueue::default();
+        queue.push(Actor::Probe, "Test", None);
+        let parent = queue.pop().unwrap().lineage;
+        (0..2 * BURST_LEN)
+            .for_each(|_| queue.push(Actor::Tree { levels: 3 }, "Test", Some(parent)));
+
+        queue.push(Actor::Probe, "Watchdog", Some(parent));
+        assert_eq!(starts_before_probe(&mut queue), 2 * BURST_LEN);
+    }
+
+    #[test]
     fn the_children_of_one_actor_start_in_the_order_of_their_spawns() {
         let mut queue = StartQueue::default();
-        (0..=BURST_LEN).for_each(|_| queue.push(0, None));
+        (0..=BURST_LEN).for_each(|_| queue.push(0, "Test", None));
         let parent = queue.pop().unwrap().lineage;
-        (1..=5).for_each(|child| queue.push(child, Some(parent)));
+        (1..=5).for_each(|child| queue.push(child, "Test", Some(parent)));
 
         let children = std::iter::from_fn(|| queue.pop()).skip(BURST_LEN).map(|it| it.actor);
         assert_eq!(children.collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
@@ -197,7 +210,7 @@ mod tests {
     #[test]
     fn an_endless_chain_does_not_starve_its_own_family() {
         let mut queue = with_chains(BURST_LEN);
-        queue.push(Actor::Ancestor(2), None);
+        queue.push(Actor::Ancestor(2), "Test", None);
         let rounds = starts_before_probe(&mut queue) / BURST_LEN;
         assert!(rounds <= usize::from(*SHARING.end()) + 2, "{rounds}");
     }

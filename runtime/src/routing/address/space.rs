@@ -143,12 +143,51 @@ impl AddressSpace {
         context.node.flush_peers().await;
 
         created.store(0, Ordering::Relaxed);
-        by_key.retain(|_, router| Arc::strong_count(router) > 1 || !router.is_settled());
+        by_key.retain(|_, router| {
+            router.forget_exited_instance();
+            Arc::strong_count(router) > 1 || !router.is_settled()
+        });
     }
 }
 
 impl fmt::Debug for AddressSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("AddressSpace").field(&self.0.routers.context.space).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use crate::message::erased::ActorType;
+    use crate::testing::node;
+
+    struct Callee;
+
+    #[crate::actor(crate = crate)]
+    impl Callee {
+        fn init() -> Self {
+            Self
+        }
+
+        #[call]
+        fn ping(&self) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_eviction_frees_the_exited_actor_of_a_ref_that_is_still_held() {
+        let node = node();
+        let pid = node.spawn::<Callee>(()).name("callee").await.unwrap();
+        let record = Arc::downgrade(&node.cell_of(pid.any()).unwrap());
+        let held = node.get::<Callee>("callee");
+        held.ping().await.unwrap();
+        node.kill(&pid);
+        node.monitor(&pid).await;
+        drop(pid);
+        assert_eq!(record.strong_count(), 1);
+
+        node.local_names(ActorType::of::<Callee>()).evict().await;
+        assert_eq!(record.strong_count(), 0);
     }
 }

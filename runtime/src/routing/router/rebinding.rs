@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::MutexGuard;
 
-use super::{Binding, Queued, Router};
+use super::{Binding, Instance, Queued, Router};
 use crate::pid::AnyPid;
 use crate::proto::routing::Route;
 use crate::remote::returns::Receipt;
@@ -44,6 +44,16 @@ impl Router {
             route.bind(self.new_binding(location));
         }
         route
+    }
+
+    /// Frees the record of a local instance that has exited, for a router that a `Ref` keeps and may never use again.
+    pub(in crate::routing) fn forget_exited_instance(&self) {
+        let mut route = self.route.lock();
+        if let Some(Instance::Local(cell)) = route.binding().map(|binding| &binding.instance)
+            && cell.core().has_exited()
+        {
+            route.unbind();
+        }
     }
 
     /// Forgets the current instance if it is this one.
