@@ -107,7 +107,7 @@ impl Eviction {
             self.drop_once_sent(hash, store, peers, outbox);
         }
         for _ in 0..at_once {
-            let floor = |local_index| peers.evictable_to(local_index, store.replicas());
+            let floor = |local_index| peers.evictable_to(local_index, store);
             match self.unsent.take(floor, len_max, bytes_max) {
                 Some((hash, _)) if bound.has(hash) => {}
                 Some((hash, true)) => store.evict(hash, outbox),
@@ -154,7 +154,7 @@ fn unsent_write(store: &Store, peers: &Peers, hash: u64) -> Option<Entry> {
     let others = store.content().others_in(hash, hash).map(|(_, write)| write.clone());
     let is_unsent = |write: &Entry| {
         let Dot { replica, number } = write.dot();
-        number > peers.evictable_to(replica, store.replicas())
+        number > peers.evictable_to(replica, store)
     };
     current.into_iter().chain(others).find(is_unsent)
 }
