@@ -7,7 +7,7 @@
 use super::{report, sources};
 
 /// For `runtime/src`.
-const RUNTIME_LINES_MAX: usize = 57_138;
+const RUNTIME_LINES_MAX: usize = 57_139;
 
 /// For the other libraries, the macros and the shell.
 const REST_LINES_MAX: usize = 113_759;

@@ -1,7 +1,7 @@
 //! The order in which queued actors start.
 //!
 //! They start oldest first, except that a large tree of actors unfolds depth first. Otherwise all actors of a level would
-//! exist at once, which takes 1.5 GB for a million leaves instead of 50 MB.
+//! exist at once, which takes 1.5 GB for a million leaves instead of a few megabytes.
 //!
 //! A *family* is a recursion: an actor, those of its own type that it spawns in its first poll, theirs, and so on. Every actor
 //! adds one turn to the end of the queue, but in a burst the members of a family share their turns: the youngest generation goes
@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 
 use crate::ordered::OrdMap;
 
-/// The length of the queue from which families share their turns. It is twice the number of actors that a task can spawn
+/// The length of the queue from which a family shares its turns, until none of its members is queued. It is twice the number of actors that a task can spawn
 /// before tokio makes it yield.
 pub(super) const BURST_LEN: usize = 256;
 
@@ -75,7 +75,8 @@ impl<T> StartQueue<T> {
             Lineage { type_name, family: self.latest_family, generation: 0 }
         };
 
-        if self.len() >= BURST_LEN && SHARING.contains(&lineage.generation) {
+        let is_unfolding = || self.len() >= BURST_LEN || self.sharing.contains_key(&lineage.family);
+        if SHARING.contains(&lineage.generation) && is_unfolding() {
             self.push_sharing(actor, lineage);
         } else {
             self.turns.push_back(Turn::Own(Queued { actor, lineage }));
