@@ -55,7 +55,11 @@ async fn new_residents_survive(
     assert!(merged_at.elapsed() < secs(2), "the calls took {:?}", merged_at.elapsed());
 
     wait(15).await;
-    assert_eq!((read_all(c).await?, RECEIVED.take()), (vec![5; TOTAL], vec![]));
+    assert_eq!(read_all(c).await?, [5; TOTAL]);
+
+    // The larger side may start an instance before it learns of the rival. That instance hands on its empty state.
+    let received = RECEIVED.take();
+    assert!(received.iter().all(|score| *score == 0 && side == 2), "{received:?}");
     Ok(())
 }
 
