@@ -1,6 +1,6 @@
 //! The future of one of an actor's tasks, and the switch with which the actor cancels it.
 //!
-//! The future runs in the node's [pool](crate::node::task_pool), whose tokio tasks outlive it, so it cannot be aborted.
+//! The future runs in the node's pool (`node/task_pool.rs`), whose tokio tasks outlive it, so it cannot be aborted.
 
 use std::pin::Pin;
 use std::sync::Arc;
